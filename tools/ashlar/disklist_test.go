@@ -48,7 +48,7 @@ func TestDiskListHasTheConfiguredDirectories(t *testing.T) {
 
 func TestDiskListShowsFailedDisksAsFailed(t *testing.T) {
 	rows := withHealth([]diskRow{{id: ashlar.DiskID{1}, State: "ours"}, {State: "blank"}},
-		[]health.Disk{{ID: ashlar.DiskID{1}, State: "failed"}, {ID: ashlar.DiskID{2}, State: "failed"}})
+		[]health.Disk{{ID: ashlar.DiskID{1}, State: "failed"}, {ID: ashlar.DiskID{2}, State: "failed"}}, "not found")
 	var out strings.Builder
 	if err := printDisks(&out, rows); err != nil || strings.Count(out.String(), "failed") != 2 || strings.Contains(out.String(), "ours") || len(rows) != 3 {
 		t.Errorf("%v\n%s", err, &out)

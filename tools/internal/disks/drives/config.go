@@ -96,7 +96,7 @@ func (h *Host) expectRemoval(ctx context.Context, old, successor string) {
 		return
 	}
 	entries := slices.DeleteFunc(slices.Clone(h.Config.Disks), func(entry string) bool {
-		return resolveInTime(entry) == resolveInTime(successor) || !mayName(ctx, entry, old)
+		return successor != "" && mayName(ctx, entry, successor) || !mayName(ctx, entry, old)
 	})
 	if len(entries) == 0 {
 		return

@@ -46,7 +46,10 @@ func (c *Claim) prepare(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	places, _, _ := Places(c.Config.Disks) // this file system responds, so it is not one that hangs
+	places, _, hung := placesAndHung(c.Config.Disks)
+	if err := noResponse(hungOn(dir.Mount, hung)); err != nil { // such a path may be a disk on this file system
+		return "", err
+	}
 	if other := dir.Sibling(slices.DeleteFunc(places, Missing)); other != "" {
 		return "", ashlar.E("disk claim", path, ashlar.Denied, fmt.Errorf("its file system already has the disk in %s, and both would fail together: `ashlar disk grow` enlarges that one", other))
 	}

@@ -182,7 +182,7 @@ func testCommands(t *testing.T, cached time.Duration) {
 		s.must(blockdev.Create(s.path("new"), 2*ashlar.GiB, true))
 		s.must(share.Signal(syscall.SIGSTOP))
 
-		hangs := s.path("share") + ": its file system does not respond. Bring its server back"
+		hangs := s.path("share") + ": its file system does not respond. Repeat the command when it does"
 		var commands sync.WaitGroup
 		for _, args := range [][]string{
 			{"disk", "replace", "s1/d01"},
@@ -199,6 +199,7 @@ func testCommands(t *testing.T, cached time.Duration) {
 		}
 		commands.Go(func() { s.command(true, hangs, "disk", "list") })
 		commands.Go(func() { s.command(true, s.path("disk")+" ", "disk", "list") })
+		commands.Go(func() { s.command(true, `"state":"unknown"`, "disk", "list", "--json") })
 		commands.Go(func() { s.command(true, "fills", "disk", "grow", s.path("disk")) })
 		commands.Go(func() {
 			for _, pattern := range []string{"share", "share/*.disk", "sha*/*.disk"} {
