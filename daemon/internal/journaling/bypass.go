@@ -26,15 +26,18 @@ const bypassWait = 30 * time.Second
 // prepareBypass leaves evidence for a recovery, and reports whether deletes may be acknowledged without the
 // journal. The disks have been full since the given time.
 func (s *session) prepareBypass(ctx context.Context, since time.Time) bool {
-	if !s.deleteWitness(ctx) {
-		return false
+	inTime := s.deleteWitness(ctx)
+	err := s.writeBypass(ctx)
+	expected := s.w.cfg.Maps().Supports(topology.Level6) // by a recovery
+	overdue := time.Since(since) >= bypassWait
+	if !inTime { // a slow disk may keep the witness, and an older release's recovery ignores the marker
+		return err == nil && expected || overdue
 	}
 	// Waiting does not help if a disk rejects the marker as Full: its reserve is lost, or its release is older.
-	if err := s.writeBypass(ctx); err == nil || ashlar.Is(err, ashlar.Full) {
+	if err == nil || ashlar.Is(err, ashlar.Full) {
 		return true
 	}
-	expected := s.w.cfg.Maps().Supports(topology.Level6) // by a recovery
-	return !expected || time.Since(since) >= bypassWait || s.witnessIsGone(ctx)
+	return !expected || overdue || s.witnessIsGone(ctx)
 }
 
 // writeBypass writes the marker for the next record.
@@ -44,7 +47,9 @@ func (s *session) writeBypass(ctx context.Context) error {
 		s.bypasses = append(s.bypasses, b)
 	}
 	owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: journal.BypassKey(s.l.Shard(), b.session), Part: b.part}
-	if err := s.writeEmpty(ctx, owner, callMax); err != nil {
+	err := s.writeEmpty(ctx, owner, callMax)
+	s.bypassFailed = err != nil
+	if err != nil {
 		s.log.Debug("journal: the bypass marker is not written", "error", err)
 		return err
 	}
@@ -86,16 +91,13 @@ func (w *Writer) deleteEverywhere(ctx context.Context, stripe ashlar.Stripe) {
 	}
 }
 
-// witnessIsGone reports whether every disk that is not marked out confirms that it has no copy of the witness.
-// No marker is needed then.
+// witnessIsGone reports whether every disk confirms that it has no copy of the witness. No marker is needed then.
+// A disk that is marked out counts too, because it can keep a copy.
 func (s *session) witnessIsGone(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, callMax)
 	defer cancel()
 	m, stripe := s.w.cfg.Maps(), s.emptyStripe(journal.WitnessKey(s.l.Shard()), 0)
-	for n, d := range m.Disks {
-		if h := m.Host(d.Host); d.State == topology.DiskOut || h == nil || h.State == topology.HostOut {
-			continue
-		}
+	for n := range m.Disks {
 		if _, pieces, err := s.w.piecesOn(ctx, m, topology.DiskNum(n), stripe); err != nil || len(pieces) > 0 {
 			return false
 		}

@@ -42,7 +42,7 @@ func TestWhenDeletesMayBypassTheJournal(t *testing.T) {
 		"a disk does not respond":    {topology.Level6, failing("has"), true},
 		"a copy is on another disk":  {topology.Level6, leaveCopy, true},
 		"a disk is offline":          {topology.Level6, diskIs(topology.DiskFailed), true},
-		"a disk is marked out":       {topology.Level6, diskIs(topology.DiskOut), false},
+		"a disk is marked out":       {topology.Level6, diskIs(topology.DiskOut), true},
 		"a host of an older release": {topology.Level5, failing("delete witness"), false},
 	} {
 		for _, markerErr := range []error{nil, errFull, errFault} {
@@ -50,6 +50,7 @@ func TestWhenDeletesMayBypassTheJournal(t *testing.T) {
 				t.Run(fmt.Sprint(name, ", ", markerErr, ", ", heals), func(t *testing.T) {
 					withJournal(t, 1, 1, func(r *rig) {
 						r.editMap(func(m *topology.Map) { m.Level = c.level })
+						pending := r.head().last().End
 						r.fail("write changes", errFull)
 						c.edit(r)
 						r.inject("write bypass", func(context.Context, call) error {
@@ -59,12 +60,18 @@ func TestWhenDeletesMayBypassTheJournal(t *testing.T) {
 							return markerErr
 						})
 						r.change("a")
-						if c.waits && markerErr == errFault {
+						waits := c.waits && markerErr == errFault
+						if waits {
 							sleep(bypassWait / 3)
 							r.wantMode(replica.JournalOn)
-							if heals {
-								r.inject("write bypass", nil)
-							}
+						} else {
+							r.wantMode(replica.JournalFull)
+						}
+						if heals {
+							r.inject("write bypass", nil)
+							sleep(bypassWait / 2) // in total less than bypassWait
+							r.wantBypasses(pending)
+						} else if waits {
 							sleep(time.Minute)
 						}
 						r.wantMode(replica.JournalFull)
@@ -74,6 +81,51 @@ func TestWhenDeletesMayBypassTheJournal(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestDeletesContinueWhileTheDeletionOfTheWitnessHangs(t *testing.T) {
+	for _, level := range []topology.Level{topology.Level5, topology.Level6} {
+		for _, markerErr := range []error{nil, errFull, errFault} {
+			t.Run(fmt.Sprint(level, ", ", markerErr), func(t *testing.T) {
+				withJournal(t, 1, 1, func(r *rig) {
+					r.editMap(func(m *topology.Map) { m.Level = level })
+					r.fail("write changes", errFull)
+					r.inject("write bypass", func(context.Context, call) error { return markerErr })
+					release := r.hold("delete witness")
+					defer release()
+					r.change("a")
+					sleep(callMax + sec)
+					if level < topology.Level6 || markerErr != nil {
+						sleep(bypassWait - callMax - 2*sec)
+						r.wantMode(replica.JournalOn)
+						sleep(callMax)
+					}
+					r.wantMode(replica.JournalFull)
+					r.remove("first")
+				})
+			})
+		}
+	}
+}
+
+func TestAFailedMarkerIsRetriedUntilItIsWritten(t *testing.T) {
+	withJournal(t, 1, 1, func(r *rig) {
+		pending := r.head().last().End
+		r.fail("write changes", errFull)
+		r.fail("write bypass", errFull)
+		r.change("a")
+		sleep(time.Minute)
+		r.wantMode(replica.JournalFull)
+		r.wantBypasses()
+		r.inject("write bypass", nil)
+		sleep(time.Minute)
+		r.wantBypasses(pending)
+		r.inject("write bypass", func(context.Context, call) error {
+			r.Error("the marker is written again")
+			return nil
+		})
+		sleep(time.Minute)
+	})
 }
 
 func TestAMarkerStaysUntilTheRecordAfterItsOwn(t *testing.T) {

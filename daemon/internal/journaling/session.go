@@ -75,6 +75,8 @@ type session struct {
 	// bypasses are the markers that no later record has replaced yet. previous is the session before this one.
 	bypasses []bypass
 	previous uint64
+	// bypassFailed says that the last attempt to write the marker for the next record has failed.
+	bypassFailed bool
 
 	witness witness
 	written time.Time // when the rows of the last record were read
@@ -470,6 +472,7 @@ func (s *session) writeChanges(ctx context.Context) error {
 		return err
 	}
 	s.deleteBypassesBefore(ctx, s.head.last().End)
+	s.bypassFailed = false
 	s.head.Index, s.head.last().End = view.Index, s.next
 	s.head.Weight += weight
 	s.uncommitted += weight
@@ -554,6 +557,9 @@ func (s *session) store(ctx context.Context, stripe ashlar.Stripe, owner ashlar.
 			}
 		} else if s.witness.left {
 			s.deleteWitness(ctx)
+		}
+		if s.bypassFailed && s.l.Mode() == replica.JournalFull {
+			_ = s.writeBypass(ctx) // deletes continue without it
 		}
 		s.w.awaitRetry(ctx, s.l, mapChanged, failures)
 	}
