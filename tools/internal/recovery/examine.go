@@ -299,7 +299,8 @@ func (f *Findings) doubt(j *journalread.Shard) string {
 // BypassDoubt is the Doubt of a shard that would be exact if all hosts wrote bypass markers.
 const BypassDoubt = "later deletes, if some disks were offline while the others were full"
 
-// doubtBypass comes last, because any other doubt says more.
+// doubtBypass comes last, so that it hides no other doubt. A shard has only one, so these deletes may also be
+// missing if its Doubt names another loss, such as FewCopiesDoubt or an earlier rollback.
 func (f *Findings) doubtBypass() {
 	for i := range f.Shards {
 		if sh := &f.Shards[i]; sh.Exact && len(f.Map.Disks) > 1 && !f.Map.Supports(topology.Level6) {
