@@ -29,22 +29,26 @@ func (w *work) addPadding() bool {
 	if len(pieces) == 0 || len(w.padding) > 0 || !writable || !w.referred || !w.confirmed {
 		return false
 	}
-	if !w.maySufficeWith(pieces) || w.queueUnreported() {
+	if w.queueUnreported() || !w.mayBecomeReadable(pieces) {
 		return false
 	}
 	w.padding = pieces
 	return true
 }
 
-// maySufficeWith reports whether the padding and the pieces that were read, or may be readable in part, are k.
-func (w *work) maySufficeWith(padding []int) bool {
-	sources := 0
+// mayBecomeReadable reports whether there are k sources, and k pieces once those in todo are stored. A GET needs
+// the latter, because it does not use padding. A damaged piece may be readable in part.
+func (w *work) mayBecomeReadable(padding []int) bool {
+	sources, stored := 0, 0
 	for i := range w.job.missed.Code.Pieces() {
 		if w.used[i] || w.corrupt[i] || slices.Contains(padding, i) {
 			sources++
 		}
+		if w.used[i] || slices.Contains(w.todo, i) {
+			stored++
+		}
 	}
-	return sources >= int(w.job.missed.Code.K)
+	return min(sources, stored) >= int(w.job.missed.Code.K)
 }
 
 // queueUnreported queues the pieces that were found gone or damaged, and reports whether the job lacked one.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math/bits"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -104,18 +105,20 @@ func TestPaddingAsASource(t *testing.T) {
 			t.Errorf("the queue has %+v after the writes %v", got, s.Calls(memdisks.Append))
 		}
 	})
-	play(t, "does not hide that other pieces fail", func(t *testing.T, s *scene) {
-		s.storeShort(561)
-		s.Disks[3].Lose(s.x.Key(3))
-		s.Intercept(func(_ context.Context, call memdisks.Call) error {
-			if call.Op == memdisks.Read && (call.Disk == 0 || call.Disk > 3) {
-				return memdisks.ErrInjected
-			}
-			return nil
+	for stripeBytes, failing := range map[uint32][]int{561: {0, 4, 5}, 65: {2, 4, 5}} {
+		play(t, fmt.Sprint("does not hide the failures of ", failing), func(t *testing.T, s *scene) {
+			s.storeShort(stripeBytes)
+			s.Disks[3].Lose(s.x.Key(3))
+			s.Intercept(func(_ context.Context, call memdisks.Call) error {
+				if call.Op == memdisks.Read && slices.Contains(failing, call.Disk) {
+					return memdisks.ErrInjected
+				}
+				return nil
+			})
+			s.try(3)
+			s.want("after the attempt", unreadable)
 		})
-		s.try(3)
-		s.want("after the attempt", unreadable)
-	})
+	}
 	play(t, "does not rely on an earlier lookup", func(t *testing.T, s *scene) {
 		s.loseAllButTheContent()
 		var failing atomic.Bool
