@@ -49,10 +49,10 @@ respond, the state is "ours".`,
 				return err
 			}
 			places, _, err := drives.Places(cfg.Disks)
-			unlisted := "not found"
+			stateIfAbsent := "not found"
 			if err != nil {
 				fmt.Fprintf(cmd.ErrOrStderr(), "warning: the list is not complete: %v\n", err)
-				unlisted = "unknown"
+				stateIfAbsent = "unknown"
 			}
 			found, err := diskmgr.Discover(cmd.Context(), diskmgr.DiscoverOptions{Files: drives.WithConfigured(args, places)})
 			if err != nil {
@@ -68,7 +68,7 @@ respond, the state is "ours".`,
 				if err != nil {
 					fmt.Fprintf(cmd.ErrOrStderr(), "warning: the health of the disks is not known: %v\n", err)
 				}
-				rows = withHealth(rows, reports, unlisted)
+				rows = withHealth(rows, reports, stateIfAbsent)
 			}
 			rows = slices.DeleteFunc(rows, func(r diskRow) bool { return !all && !r.usable && r.Health == "" })
 			return printWith(cmd, rows, printDisks)
@@ -100,14 +100,14 @@ type diskRow struct {
 	usable bool
 }
 
-// withHealth adds what the cluster knows. A disk whose label was not found gets a row of its own with the
-// state unlisted, because another drive may have its path by now.
-func withHealth(rows []diskRow, reports []health.Disk, unlisted string) []diskRow {
+// withHealth adds what the cluster knows. A disk whose label was not found gets a row of its own with
+// stateIfAbsent, because another drive may have its path by now.
+func withHealth(rows []diskRow, reports []health.Disk, stateIfAbsent string) []diskRow {
 	for _, d := range reports {
 		i := slices.IndexFunc(rows, func(r diskRow) bool { return r.id == d.ID })
 		if i < 0 {
 			i = len(rows)
-			rows = append(rows, diskRow{Slot: d.Drive.Slot, Serial: d.Drive.Serial, Bytes: int64(d.Bytes), State: unlisted, Disk: d.Name})
+			rows = append(rows, diskRow{Slot: d.Drive.Slot, Serial: d.Drive.Serial, Bytes: int64(d.Bytes), State: stateIfAbsent, Disk: d.Name})
 		}
 		rows[i].Health = cmp.Or(d.State, d.Code, "healthy") // a leader of version 5 reports no state
 		rows[i].Why = cmp.Or(d.Why, d.Code, rows[i].Why)

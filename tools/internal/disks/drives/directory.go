@@ -46,8 +46,8 @@ func (c *Claim) prepare(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	places, _, hung := placesAndHung(c.Config.Disks)
-	if err := noResponse(hungOn(dir.Mount, hung)); err != nil { // such a path may be a disk on this file system
+	places, _, err := Places(c.Config.Disks)
+	if err != nil { // such a path may lead to a disk on this file system
 		return "", err
 	}
 	if other := dir.Sibling(slices.DeleteFunc(places, Missing)); other != "" {

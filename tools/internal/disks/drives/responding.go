@@ -6,7 +6,6 @@ package drives
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -14,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ashlar/diskmgr"
-	"ashlar/diskmgr/probe"
 	"ashlar/internal/timedpath"
 	"ashlar/tools/internal/cli/ui"
 )
@@ -22,25 +20,12 @@ import (
 // Places is diskmgr.Places without the paths that do not respond, which the error names. A disk may be at any of
 // them. So a caller that chooses storage, or concludes that a disk is absent, must fail with the error.
 func Places(patterns []string) (paths []string, named map[string]bool, err error) {
-	paths, named, hung := placesAndHung(patterns)
-	return paths, named, noResponse(hung)
-}
-
-func placesAndHung(patterns []string) (paths []string, named map[string]bool, hung []string) {
-	paths, named, hung = diskmgr.PlacesInTime(patterns)
+	paths, named, hung := diskmgr.PlacesInTime(patterns)
 	hung = append(hung, hungAmong(paths)...)
 	paths = slices.DeleteFunc(paths, func(path string) bool {
 		return slices.Contains(hung, path) || slices.Contains(hung, shownPath(path))
 	})
-	return paths, named, hung
-}
-
-// hungOn returns the paths that may be on a file system. It reads only the table of mounts, which does not hang.
-func hungOn(fileSystem probe.Mount, hung []string) []string {
-	return slices.DeleteFunc(slices.Clone(hung), func(path string) bool {
-		mount, err := probe.MountOf(os.DirFS("/"), path)
-		return err == nil && mount.Domain != fileSystem.Domain
-	})
+	return paths, named, noResponse(hung)
 }
 
 // CheckResponding rejects paths that the operator has named, unless all respond.
@@ -70,7 +55,7 @@ func noResponse(hung []string) error {
 		return nil
 	}
 	names := strings.Join(slices.Compact(slices.Sorted(slices.Values(hung))), ", ")
-	return fmt.Errorf("%s: %w. Repeat the command when it does. If its server is lost, detach it with `umount -f -l -c MOUNTPOINT`",
+	return fmt.Errorf("%s: %w. Repeat the command when it responds. If its server is lost, detach the file system with `umount -f -l -c MOUNTPOINT`",
 		ui.Escape(names), timedpath.ErrNoResponse)
 }
 

@@ -182,7 +182,7 @@ func testCommands(t *testing.T, cached time.Duration) {
 		s.must(blockdev.Create(s.path("new"), 2*ashlar.GiB, true))
 		s.must(share.Signal(syscall.SIGSTOP))
 
-		hangs := s.path("share") + ": its file system does not respond. Repeat the command when it does"
+		hangs := s.path("share") + ": its file system does not respond. Repeat the command when it responds"
 		var commands sync.WaitGroup
 		for _, args := range [][]string{
 			{"disk", "replace", "s1/d01"},
