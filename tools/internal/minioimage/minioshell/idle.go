@@ -7,7 +7,8 @@ import (
 	"context"
 	"io"
 	"os"
-	"path/filepath"
+	"regexp"
+	"strings"
 	"sync"
 	"time"
 
@@ -59,17 +60,21 @@ func (p *Programs) substituteProcess(ctx context.Context, op syntax.ProcOperator
 	return file, nil
 }
 
+// serverCommand matches `minio server` where a command begins, also after a wrapper and with options.
+var serverCommand = regexp.MustCompile(`^((exec|nohup|env|timeout|command)( \S+)* )?(\S*/)?(minio|docker-entrypoint\.sh)( \S+)* server( |$)`)
+
 // namesServer reports whether a script has the command `minio server`. A fault can make the script skip it.
 func namesServer(file *syntax.File) bool {
+	unquote := strings.NewReplacer(`"`, "", "'", "")
 	for node := range syntax.Preorder(file) {
 		call, ok := node.(*syntax.CallExpr)
-		if !ok || len(call.Args) == 0 || call.Args[0].Lit() == "echo" {
+		if !ok || len(call.Args) == 0 {
 			continue
 		}
-		for i, word := range call.Args[1:] {
-			if filepath.Base(call.Args[i].Lit()) == "minio" && word.Lit() == "server" {
-				return true
-			}
+		var text strings.Builder
+		err := syntax.NewPrinter(syntax.SingleLine(true)).Print(&text, &syntax.CallExpr{Args: call.Args})
+		if err == nil && serverCommand.MatchString(unquote.Replace(text.String())) {
+			return true
 		}
 	}
 	return false

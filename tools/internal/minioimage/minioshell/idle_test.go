@@ -60,7 +60,9 @@ func TestAServerIsNotedEvenIfItDoesNotStart(t *testing.T) {
 		`cd /absent && minio server /data`: true, `exec /usr/bin/minio server /data >/absent/log`: true,
 		`if false; then nohup minio server /data; fi`: true, `./serve.sh >/absent/log & wait`: true,
 		`echo waiting for the minio server; printf 'minio server'`: false, `true & wait`: false, `sleep 9 & kill $!; wait`: false,
-		`false; : minio ready`: false,
+		`false && minio --certs-dir /c server /data`: true, `false && A=1 "$BIN"/minio server`: true, `false && "minio" server`: true,
+		`false && /usr/bin/docker-entrypoint.sh server /data`: true, "false && env A=1 minio \\\n server /data": true,
+		`false; : minio ready`: false, `false && /bin/echo waiting for minio server`: false, `false && mc ls minio server`: false,
 	} {
 		var noted atomic.Bool
 		p := Programs{NoteServer: func() { noted.Store(true) }, HasStore: func() bool { return false }}
