@@ -135,7 +135,7 @@ func (s *Service) BindRootAccounts(ctx context.Context, log *slog.Logger) {
 // for a replaced one.
 func (s *Service) mayBind(ctx context.Context) bool {
 	m := s.rows.Map()
-	if !m.Supports(topology.Level6) {
+	if !m.Supports(topology.Level6) || s.cfg.Health == nil {
 		return false
 	}
 	st, err := s.read(ctx)
