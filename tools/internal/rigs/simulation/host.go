@@ -223,7 +223,7 @@ func (w *world) options(h *host, p *process, state vfs.FS) daemon.Options {
 	return daemon.Options{
 		Log: w.log, References: func(m meta.Store) daemon.References { return store.NewReferences(m) },
 		Machine: &daemon.Machine{
-			FS: state, Pebble: tunePebble, Hosts: w.dialer(p),
+			FS: state, Pebble: w.tunePebble, Hosts: w.dialer(p),
 			Placement: func(string) grpc.ClientConnInterface { return &quorumConn{w, p} },
 			Volume:    func() health.Volume { return w.volume(h) },
 			OpenDisks: func(set daemon.DiskSet) {
@@ -246,9 +246,13 @@ func (w *world) options(h *host, p *process, state vfs.FS) daemon.Options {
 	}
 }
 
-// tunePebble makes the store small.
-func tunePebble(o *pebble.Options) {
+// tunePebble makes the store small, and counts its background errors.
+func (w *world) tunePebble(o *pebble.Options) {
 	o.MemTableSize = 128 * ashlar.KiB
+	o.EventListener.BackgroundError = func(err error) {
+		w.storeErrors.Add(1)
+		o.Logger.Errorf("background error: %s", err)
+	}
 }
 
 func (w *world) closeDisks(h *host, p *process, unsyncedPercent int) {

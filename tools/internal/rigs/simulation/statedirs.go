@@ -33,13 +33,22 @@ func (w *world) serveUntilRecovered(c choice) {
 	w.requests(c.Rand, 4, eventPace)
 	w.readAll(0)
 	time.Sleep(noticeMax - eventPace)
-	for range oneOf(c.Rand, 0, 0, 0, garbageNaps) {
-		w.nap(napMax)
-		w.setPace(slowPace, time.Time{})
-		time.Sleep(afterNap)
-	}
+	w.napWhileStoresCompact(napMax * time.Duration(oneOf(c.Rand, 0, 0, 0, garbageNaps)))
 	if !w.over() {
 		w.recoverShards()
+	}
+}
+
+// napWhileStoresCompact lets time pass, but ends early if a compaction meets the damage. Such a store stops writes
+// after 24 flushes, and then only the end of its process closes it, which cannot be simulated. Each nap is twice as
+// long as the last, so only a few flushes follow the first failure.
+func (w *world) napWhileStoresCompact(left time.Duration) {
+	errorsBefore := w.storeErrors.Load()
+	for d := 5 * time.Minute; left > 0 && w.storeErrors.Load() == errorsBefore; d = min(2*d, napMax) {
+		w.nap(d)
+		w.setPace(slowPace, time.Time{})
+		time.Sleep(afterNap)
+		left -= d
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -35,6 +36,8 @@ type world struct {
 	wg        sync.WaitGroup
 	began     time.Time
 	splitters bool // the gateways split partitions by themselves
+	// storeErrors counts the failures of the metadata stores' background work, such as compactions.
+	storeErrors atomic.Int64
 
 	// operator sends the commands and asks for the status. No cut affects it.
 	operator       *placement.Client

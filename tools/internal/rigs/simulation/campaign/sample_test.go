@@ -24,7 +24,7 @@ const (
 var laterSeeds = []uint64{125, 132, 134, 152, 174, 296, 441, 499, 1361, 1489, 2438, 5943, 9542, 9945, 510467, 510682, 510736}
 
 // longSeeds were chosen for the same reasons, but the sample plays them only for what it still lacks.
-var longSeeds = []uint64{133, 144, 3792, 5722, 7068, 9432, 9959, 651440003}
+var longSeeds = []uint64{133, 144, 3792, 5722, 7068, 9432, 9959, 285604986, 651440003}
 
 // playSample is the campaign without -seeds.
 func playSample(t *testing.T) {
