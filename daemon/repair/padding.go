@@ -36,19 +36,21 @@ func (w *work) addPadding() bool {
 	return true
 }
 
-// mayBecomeReadable reports whether there are k sources, and k pieces once those in todo are stored. A GET needs
-// the latter, because it does not use padding. A damaged piece may be readable in part.
+// mayBecomeReadable reports whether there are k sources, of which damaged ones may be readable in part. A GET must
+// also succeed afterwards. It does not use padding, so it needs all pieces with content, or any k.
 func (w *work) mayBecomeReadable(padding []int) bool {
-	sources, stored := 0, 0
+	k, sources, stored, hasContent := int(w.job.missed.Code.K), 0, 0, true
 	for i := range w.job.missed.Code.Pieces() {
 		if w.used[i] || w.corrupt[i] || slices.Contains(padding, i) {
 			sources++
 		}
 		if w.used[i] || slices.Contains(w.todo, i) {
 			stored++
+		} else if i < padding[0] {
+			hasContent = false
 		}
 	}
-	return min(sources, stored) >= int(w.job.missed.Code.K)
+	return sources >= k && (hasContent || stored >= k)
 }
 
 // queueUnreported queues the pieces that were found gone or damaged, and reports whether the job lacked one.

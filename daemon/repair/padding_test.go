@@ -15,6 +15,7 @@ import (
 	"ashlar/daemon/internal/memdisks"
 	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
+	"ashlar/placement/topology"
 )
 
 // storeShort stores an old, referenced stripe of some bytes.
@@ -105,7 +106,7 @@ func TestPaddingAsASource(t *testing.T) {
 			t.Errorf("the queue has %+v after the writes %v", got, s.Calls(memdisks.Append))
 		}
 	})
-	for stripeBytes, failing := range map[uint32][]int{561: {0, 4, 5}, 65: {2, 4, 5}} {
+	for stripeBytes, failing := range map[uint32][]int{561: {0, 4, 5}, 65: {1, 2, 5}} {
 		play(t, fmt.Sprint("does not hide the failures of ", failing), func(t *testing.T, s *scene) {
 			s.storeShort(stripeBytes)
 			s.Disks[3].Lose(s.x.Key(3))
@@ -119,6 +120,13 @@ func TestPaddingAsASource(t *testing.T) {
 			s.want("after the attempt", unreadable)
 		})
 	}
+	play(t, "restores the parity while the padding is offline", func(t *testing.T, s *scene) {
+		s.loseAllButTheContent()
+		s.SetState(topology.DiskFailed, 1, 2, 3)
+		s.try(4, 5)
+		s.wantPiece(4)
+		s.wantPiece(5)
+	})
 	play(t, "does not rely on an earlier lookup", func(t *testing.T, s *scene) {
 		s.loseAllButTheContent()
 		var failing atomic.Bool
