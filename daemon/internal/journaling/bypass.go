@@ -23,6 +23,10 @@ type bypass struct {
 // bypassWait is how long deletes wait for a marker. They must continue without one, because nothing else frees space.
 const bypassWait = 30 * time.Second
 
+// bypassPauseMax bounds the growing pause before a marker is tried again. An attempt that fails can still take
+// space of tombstones on some disks.
+const bypassPauseMax = 10 * time.Minute
+
 // prepareBypass leaves evidence for a recovery, and reports whether deletes may be acknowledged without the
 // journal. The disks have been full since the given time.
 func (s *session) prepareBypass(ctx context.Context, since time.Time) bool {

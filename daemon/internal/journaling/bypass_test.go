@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -106,6 +107,24 @@ func TestDeletesContinueWhileTheDeletionOfTheWitnessHangs(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestTheRetriesOfAMarkerBecomeRare(t *testing.T) {
+	withJournal(t, 1, 1, func(r *rig) {
+		var attempts atomic.Int64
+		r.fail("write changes", errFull)
+		r.inject("write bypass", func(context.Context, call) error {
+			attempts.Add(1)
+			return errFull
+		})
+		r.change("a")
+		sleep(time.Hour)
+		attempts.Store(0)
+		sleep(time.Hour)
+		if n := attempts.Load(); n < 5 || n > 6 {
+			r.Errorf("%d attempts in the second hour", n)
+		}
+	})
 }
 
 func TestAFailedMarkerIsRetriedUntilItIsWritten(t *testing.T) {
