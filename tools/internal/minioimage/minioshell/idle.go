@@ -7,7 +7,8 @@ import (
 	"context"
 	"io"
 	"os"
-	"regexp"
+	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -60,24 +61,34 @@ func (p *Programs) substituteProcess(ctx context.Context, op syntax.ProcOperator
 	return file, nil
 }
 
-// serverCommand matches `minio server` where a command begins, also after a wrapper and with options.
-var serverCommand = regexp.MustCompile(`^((exec|nohup|env|timeout|command)( \S+)* )?(\S*/)?(minio|docker-entrypoint\.sh)( \S+)* server( |$)`)
-
 // namesServer reports whether a script has the command `minio server`. A fault can make the script skip it.
 func namesServer(file *syntax.File) bool {
-	unquote := strings.NewReplacer(`"`, "", "'", "")
 	for node := range syntax.Preorder(file) {
-		call, ok := node.(*syntax.CallExpr)
-		if !ok || len(call.Args) == 0 {
-			continue
-		}
-		var text strings.Builder
-		err := syntax.NewPrinter(syntax.SingleLine(true)).Print(&text, &syntax.CallExpr{Args: call.Args})
-		if err == nil && serverCommand.MatchString(unquote.Replace(text.String())) {
+		if call, ok := node.(*syntax.CallExpr); ok && isServerCommand(baseNames(call.Args)) {
 			return true
 		}
 	}
 	return false
+}
+
+// isServerCommand accepts any wrapper before the program, and options after it.
+func isServerCommand(words []string) bool {
+	if len(words) == 0 || slices.Contains([]string{"echo", "printf", ":", "mc"}, words[0]) {
+		return false
+	}
+	program := slices.IndexFunc(words, func(word string) bool { return word == "minio" || word == "docker-entrypoint.sh" })
+	return program >= 0 && slices.Contains(words[program:], "server")
+}
+
+// baseNames returns the text of each word after its last slash, without quotes.
+func baseNames(words []*syntax.Word) (names []string) {
+	unquote := strings.NewReplacer(`"`, "", "'", "")
+	for _, word := range words {
+		var text strings.Builder
+		_ = syntax.NewPrinter().Print(&text, word) // a Builder does not fail
+		names = append(names, filepath.Base(unquote.Replace(text.String())))
+	}
+	return names
 }
 
 func (p *Programs) noteServer() {

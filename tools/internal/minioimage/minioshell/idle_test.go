@@ -62,6 +62,7 @@ func TestAServerIsNotedEvenIfItDoesNotStart(t *testing.T) {
 		`echo waiting for the minio server; printf 'minio server'`: false, `true & wait`: false, `sleep 9 & kill $!; wait`: false,
 		`false && minio --certs-dir /c server /data`: true, `false && A=1 "$BIN"/minio server`: true, `false && "minio" server`: true,
 		`false && /usr/bin/docker-entrypoint.sh server /data`: true, "false && env A=1 minio \\\n server /data": true,
+		`false && retry 3 minio server /data`: true, `false && timeout 9 sh -c 'echo waiting for minio server to start'`: false,
 		`false; : minio ready`: false, `false && /bin/echo waiting for minio server`: false, `false && mc ls minio server`: false,
 	} {
 		var noted atomic.Bool
