@@ -162,6 +162,19 @@ func TestBindingWaitsUntilTheRootKeyIsConfirmed(t *testing.T) {
 	}
 }
 
+func TestBindingNeedsASourceOfTheStatus(t *testing.T) {
+	inWorld(t, func(t *testing.T, _ *world, east, _ *site) {
+		config := east.any().cfg
+		if !New(config).mayBind(t.Context()) {
+			t.Fatal("a gateway with a status may not bind")
+		}
+		config.Health = nil
+		if New(config).mayBind(t.Context()) {
+			t.Error("a gateway without a status may bind")
+		}
+	})
+}
+
 func TestStandbyBindsOnlyAfterItsPromotion(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, east, west *site) {
 		west.replaceRootKey("west")

@@ -31,10 +31,11 @@ func whileOverdue(t *testing.T, test func(t *testing.T, h Host, slow string)) {
 
 func TestATimeoutDoesNotAllowASecondDiskOnAFileSystem(t *testing.T) {
 	whileOverdue(t, func(t *testing.T, h Host, slow string) {
-		second := t.TempDir()
-		_, err := (&Claim{Host: h}).prepare(second)
-		if !errors.Is(err, timedpath.ErrNoResponse) || !Missing(filepath.Join(second, diskmgr.DiskFile)) {
-			t.Errorf("a second disk beside %s: %v", slow, err)
+		for _, second := range []string{t.TempDir(), "/proc"} { // the slow path may be a link to another file system
+			_, err := (&Claim{Host: h}).prepare(second)
+			if !errors.Is(err, timedpath.ErrNoResponse) || !Missing(filepath.Join(second, diskmgr.DiskFile)) {
+				t.Errorf("a disk in %s while %s hangs: %v", second, slow, err)
+			}
 		}
 	})
 }

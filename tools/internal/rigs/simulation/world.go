@@ -36,7 +36,7 @@ type world struct {
 	wg        sync.WaitGroup
 	began     time.Time
 	splitters bool // the gateways split partitions by themselves
-	// storeErrors counts the failures of the metadata stores' background work, such as compactions.
+	// storeErrors counts the failures of background work in the daemons' Pebble stores, such as compactions.
 	storeErrors atomic.Int64
 
 	// operator sends the commands and asks for the status. No cut affects it.
