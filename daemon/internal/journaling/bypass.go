@@ -23,9 +23,25 @@ type bypass struct {
 // bypassWait is how long deletes wait for a marker. They must continue without one, because nothing else frees space.
 const bypassWait = 30 * time.Second
 
-// bypassPauseMax bounds the growing pause before a marker is tried again. An attempt that fails can still take
-// space of tombstones on some disks.
-const bypassPauseMax = 10 * time.Minute
+// bypassPauses separate the retries of a marker. An attempt that fails can still take space of tombstones on some disks.
+var bypassPauses = ashlar.Backoff{Min: time.Second, Max: 10 * time.Minute}
+
+// bypassRetry says when a marker is tried again.
+type bypassRetry struct {
+	epoch    ashlar.Epoch
+	attempts int
+	next     time.Time
+}
+
+// begin reports whether an attempt is due, and counts it. A new map ends the pause, because a disk may have returned.
+func (r *bypassRetry) begin(epoch ashlar.Epoch) bool {
+	if epoch == r.epoch && time.Now().Before(r.next) {
+		return false
+	}
+	r.epoch, r.next = epoch, time.Now().Add(bypassPauses.Pause(r.attempts))
+	r.attempts++
+	return true
+}
 
 // prepareBypass leaves evidence for a recovery, and reports whether deletes may be acknowledged without the
 // journal. The disks have been full since the given time.

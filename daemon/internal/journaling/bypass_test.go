@@ -121,8 +121,13 @@ func TestTheRetriesOfAMarkerBecomeRare(t *testing.T) {
 		sleep(time.Hour)
 		attempts.Store(0)
 		sleep(time.Hour)
-		if n := attempts.Load(); n < 5 || n > 6 {
-			r.Errorf("%d attempts in the second hour", n)
+		if n := attempts.Swap(0); n < 5 || n > 6 {
+			r.Errorf("%d attempts in the second hour, want pauses of 10 minutes", n)
+		}
+		r.editMap(func(m *topology.Map) { m.Epoch++ })
+		sleep(5 * sec)
+		if attempts.Load() == 0 {
+			r.Error("a new map does not end the pause")
 		}
 	})
 }

@@ -534,8 +534,8 @@ func (s *session) changes(view *replica.View) (replica.Rows, error) {
 
 // store writes a stripe of changes, however long that takes, unless another history is found.
 func (s *session) store(ctx context.Context, stripe ashlar.Stripe, owner ashlar.Owner, data []byte) error {
-	var fullSince, bypassRetry time.Time
-	began := time.Now()
+	var fullSince time.Time
+	var retry bypassRetry
 	for failures := 0; ; failures++ {
 		mapChanged := s.w.cfg.MapChanged()
 		err := s.w.cfg.Stripes.WriteJournal(ctx, stripe, owner, data, s.w.changes)
@@ -559,9 +559,8 @@ func (s *session) store(ctx context.Context, stripe ashlar.Stripe, owner ashlar.
 		} else if s.witness.left {
 			s.deleteWitness(ctx)
 		}
-		if s.bypassFailed && s.l.Mode() == replica.JournalFull && time.Now().After(bypassRetry) {
+		if s.bypassFailed && s.l.Mode() == replica.JournalFull && retry.begin(s.w.cfg.Maps().Epoch) {
 			_ = s.writeBypass(ctx) // deletes continue without it
-			bypassRetry = time.Now().Add(min(time.Since(began)/2, bypassPauseMax))
 		}
 		s.w.awaitRetry(ctx, s.l, mapChanged, failures)
 	}
