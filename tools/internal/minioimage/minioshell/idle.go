@@ -64,31 +64,46 @@ func (p *Programs) substituteProcess(ctx context.Context, op syntax.ProcOperator
 // namesServer reports whether a script has the command `minio server`. A fault can make the script skip it.
 func namesServer(file *syntax.File) bool {
 	for node := range syntax.Preorder(file) {
-		if call, ok := node.(*syntax.CallExpr); ok && isServerCommand(baseNames(call.Args)) {
+		if call, ok := node.(*syntax.CallExpr); ok && isServerCommand(unquoted(call.Args)) {
 			return true
 		}
 	}
 	return false
 }
 
-// isServerCommand accepts any wrapper before the program, and options after it.
+// isServerCommand accepts any wrapper before the program, options after it, and the script of a shell's -c.
 func isServerCommand(words []string) bool {
-	if len(words) == 0 || slices.Contains([]string{"echo", "printf", ":", "mc"}, words[0]) {
+	if len(words) == 0 || slices.Contains([]string{"echo", "printf", ":", "mc"}, filepath.Base(words[0])) {
 		return false
 	}
-	program := slices.IndexFunc(words, func(word string) bool { return word == "minio" || word == "docker-entrypoint.sh" })
-	return program >= 0 && slices.Contains(words[program:], "server")
+	for i, word := range words[:len(words)-1] {
+		switch filepath.Base(word) {
+		case "minio", "docker-entrypoint.sh":
+			if slices.Contains(words[i:], "server") {
+				return true
+			}
+		case "-c":
+			script, err := syntax.NewParser().Parse(strings.NewReader(words[i+1]), "")
+			if err == nil && namesServer(script) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
-// baseNames returns the text of each word after its last slash, without quotes.
-func baseNames(words []*syntax.Word) (names []string) {
-	unquote := strings.NewReplacer(`"`, "", "'", "")
+// unquoted returns the text of each word without the quotes at its ends.
+func unquoted(words []*syntax.Word) (texts []string) {
 	for _, word := range words {
-		var text strings.Builder
-		_ = syntax.NewPrinter().Print(&text, word) // a Builder does not fail
-		names = append(names, filepath.Base(unquote.Replace(text.String())))
+		var printed strings.Builder
+		_ = syntax.NewPrinter().Print(&printed, word) // a Builder does not fail
+		text := printed.String()
+		if last := len(text) - 1; last > 0 && text[0] == text[last] && (text[0] == '"' || text[0] == '\'') {
+			text = text[1:last]
+		}
+		texts = append(texts, text)
 	}
-	return names
+	return texts
 }
 
 func (p *Programs) noteServer() {
