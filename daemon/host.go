@@ -154,6 +154,8 @@ type Host struct {
 	failed chan error // what ended the host before it was told to, buffered
 	// startEnded is closed when start has returned, with or without an error. Until then, disks belongs to start.
 	startEnded chan struct{}
+	// discardOnce ends the host for a recovery that replaces its metadata store.
+	discardOnce sync.Once
 }
 
 // Start brings a host up: it waits for the quorum, opens the disks, gets its
@@ -422,8 +424,10 @@ func (h *Host) Backup(ctx context.Context, req wire.BackupRequest) (wire.BackupR
 	}
 	reply, err := h.shards.Backup(ctx, req)
 	if err == nil && req.Step == wire.BackupDiscard {
-		h.log.Warn("the daemon starts again", "error", errDiscarded)
-		h.fail(errDiscarded)
+		h.discardOnce.Do(func() { // a recovery repeats the request until the daemon has stopped
+			h.log.Warn("the daemon starts again", "error", errDiscarded)
+			h.fail(errDiscarded)
+		})
 	}
 	return reply, err
 }

@@ -141,7 +141,7 @@ func (h *Host) abandon(ctx context.Context, ended <-chan error, cause error) err
 			return err
 		}
 	case <-time.After(closeWait):
-		h.log.Warn("the daemon ends although its stop is not complete, probably because a disk does not respond")
+		h.log.Warn("the daemon ends although its stop is not complete, probably because a disk or a damaged metadata store does not respond")
 	}
 	if ctx.Err() != nil {
 		return nil

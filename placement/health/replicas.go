@@ -46,7 +46,7 @@ func (r *raiser) unavailableShards() {
 	if n := len(damaged); n > 0 {
 		slices.Sort(damaged)
 		r.add(ShardsLost, "", "`ashlar recover` brings the rows back from the data disks",
-			"The metadata store on %s is damaged, and has the only replica of %s. Requests that need a damaged row fail.",
+			"The metadata store on %s is damaged, and has the only replica of %s. Requests that need a damaged row fail, and all writes can stop.",
 			list(slices.Compact(damaged)), plural(n, "metadata shard"))
 		if n == r.st.Worst.NoMajority {
 			return
