@@ -76,6 +76,15 @@ func (s *scene) loseAllButTheContent() {
 	}
 }
 
+func (s *scene) failReads(disks ...int) {
+	s.Intercept(func(_ context.Context, call memdisks.Call) error {
+		if call.Op == memdisks.Read && slices.Contains(disks, call.Disk) {
+			return memdisks.ErrInjected
+		}
+		return nil
+	})
+}
+
 func TestPaddingAsASource(t *testing.T) {
 	play(t, "restores the whole stripe", func(t *testing.T, s *scene) {
 		s.loseAllButTheContent()
@@ -110,12 +119,7 @@ func TestPaddingAsASource(t *testing.T) {
 		play(t, fmt.Sprint("does not hide the failures of ", failing), func(t *testing.T, s *scene) {
 			s.storeShort(stripeBytes)
 			s.Disks[3].Lose(s.x.Key(3))
-			s.Intercept(func(_ context.Context, call memdisks.Call) error {
-				if call.Op == memdisks.Read && slices.Contains(failing, call.Disk) {
-					return memdisks.ErrInjected
-				}
-				return nil
-			})
+			s.failReads(failing...)
 			s.try(3)
 			s.want("after the attempt", unreadable)
 		})
@@ -126,6 +130,13 @@ func TestPaddingAsASource(t *testing.T) {
 		s.try(4, 5)
 		s.wantPiece(4)
 		s.wantPiece(5)
+	})
+	play(t, "suffices if all content is readable", func(t *testing.T, s *scene) {
+		s.storeShort(65)
+		s.Disks[3].Lose(s.x.Key(3))
+		s.failReads(2, 4, 5)
+		s.try(3)
+		s.want("after the attempt", Stats{Repaired: 1, Bytes: 64})
 	})
 	play(t, "does not rely on an earlier lookup", func(t *testing.T, s *scene) {
 		s.loseAllButTheContent()
