@@ -76,15 +76,18 @@ func isServerCommand(words []string) bool {
 	if len(words) == 0 || slices.Contains([]string{"echo", "printf", ":", "mc"}, filepath.Base(words[0])) {
 		return false
 	}
+	inShell := false
 	for i, word := range words[:len(words)-1] {
-		switch filepath.Base(word) {
+		switch strings.Trim(filepath.Base(word), `"'`) {
+		case "sh", "bash":
+			inShell = true
 		case "minio", "docker-entrypoint.sh":
 			if slices.Contains(words[i:], "server") {
 				return true
 			}
 		case "-c":
 			script, err := syntax.NewParser().Parse(strings.NewReader(words[i+1]), "")
-			if err == nil && namesServer(script) {
+			if inShell && err == nil && namesServer(script) {
 				return true
 			}
 		}

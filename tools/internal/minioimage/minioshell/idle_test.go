@@ -64,6 +64,7 @@ func TestAServerIsNotedEvenIfItDoesNotStart(t *testing.T) {
 		`false && /usr/bin/docker-entrypoint.sh server /data`: true, "false && env A=1 minio \\\n server /data": true,
 		`false && retry 3 minio server /data`: true, `false && timeout 9 sh -c 'echo waiting for minio server to start'`: false,
 		`false && exec sh -c 'minio server "/data"'`: true, `false && nohup bash -c "cd /; minio server /data"`: true,
+		`false && "$BIN/"minio server`: true, `false && grep -c 'minio server' log`: false,
 		`false; : minio ready`: false, `false && /bin/echo waiting for minio server`: false, `false && mc ls minio server`: false,
 	} {
 		var noted atomic.Bool
