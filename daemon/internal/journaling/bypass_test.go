@@ -124,7 +124,7 @@ func TestTheRetriesOfAMarkerBecomeRare(t *testing.T) {
 		if n := attempts.Swap(0); n < 5 || n > 6 {
 			r.Errorf("%d attempts in the second hour, want pauses of 10 minutes", n)
 		}
-		r.editMap(func(m *topology.Map) { m.Epoch++ })
+		r.editMap(func(*topology.Map) {})
 		sleep(5 * sec)
 		if attempts.Load() == 0 {
 			r.Error("a new map does not end the pause")
