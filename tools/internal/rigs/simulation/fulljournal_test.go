@@ -61,21 +61,36 @@ func TestOnlyRemovalsPassAFullJournal(t *testing.T) {
 	})
 }
 
-func TestRemovalsWaitUntilSlowDisksHaveDeletedTheWitness(t *testing.T) {
+// While an online disk has a copy of the witness, only a bypass marker shows a recovery that deletes are missing.
+func TestRemovalsWaitForAMarkerOrUntilSlowDisksHaveDeletedTheWitness(t *testing.T) {
 	threeDisks := Shape{Hosts: 1, Zones: 1, Disks: 3, Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}}
-	runJournal(t, threeDisks, func(j *journalRun) {
-		capacity, slow := j.diskBytes, j.disks[0]
-		j.change(func() { j.diskBytes, slow.hung = 1, time.Now() })
-		if err := j.delete(j.model.objects[0]); err == nil {
-			t.Error("a delete was acknowledged while an online disk had a copy of the witness")
-		}
-		time.Sleep(ioTimeout)
-		j.syncDisks(slow.host)
-		if err := j.delete(j.model.objects[1]); err != nil {
-			t.Errorf("after the disk has failed: %v", err)
-		}
-		j.editDisk(slow, func() { j.diskBytes, slow.hung, slow.late = capacity, time.Time{}, nil })
-	})
+	for _, markerErr := range []error{errStalled, nil} {
+		runJournal(t, threeDisks, func(j *journalRun) {
+			capacity, slow, marked := j.diskBytes, j.disks[0], false
+			j.change(func() {
+				j.diskBytes, slow.hung = 1, time.Now()
+				j.reject = func(r *segment.Record) error {
+					if !strings.HasSuffix(r.Owner.Key, "/bypass") {
+						return nil
+					}
+					marked = markerErr == nil
+					return markerErr
+				}
+			})
+			err := j.delete(j.model.objects[0])
+			j.change(func() {
+				if marked != (markerErr == nil) || marked != (err == nil) {
+					t.Errorf("a marker is stored: %t, and the delete returns %v", marked, err)
+				}
+			})
+			time.Sleep(ioTimeout)
+			j.syncDisks(slow.host)
+			if err := j.delete(j.model.objects[1]); err != nil {
+				t.Errorf("after the disk has failed: %v", err)
+			}
+			j.editDisk(slow, func() { j.diskBytes, slow.hung, slow.late, j.reject = capacity, time.Time{}, nil, nil })
+		})
+	}
 }
 
 // A follower's older release may have freed the journal, and its leader has not changed.
