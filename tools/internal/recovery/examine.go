@@ -83,12 +83,12 @@ type Shard struct {
 	// journal's last complete change.
 	Index uint64    `json:"index"`
 	Until time.Time `json:"complete_until,omitzero"`
-	// Exact: the source has every change that was acknowledged. Doubt says what it may lack although
-	// responses normally wait for it.
+	// Exact: the source has every change that was acknowledged, except perhaps deletes on full disks. Doubt
+	// says what it may lack although responses normally wait for it.
 	Exact bool   `json:"exact"`
 	Doubt string `json:"doubt,omitempty"`
-	// DisksUnread: Exact holds only if no other disks were offline at the failure or while the disks were full.
-	// The missing or damaged disks may then have the only copies of a change or of a bypass marker.
+	// DisksUnread: Exact holds only if no other disks were offline at the failure. The missing or damaged
+	// disks may then have the only copies of a change.
 	DisksUnread bool `json:"disks_unread,omitempty"`
 	// Damaged: changes are or may be missing that the source once had. A split copies older rows, so
 	// objects from before Until may be missing too.
@@ -287,7 +287,7 @@ func (f *Findings) doubt(j *journalread.Shard) string {
 	m := f.Map
 	switch {
 	case !f.intact(j.Witness):
-		return "later deletes, if the disks were full; any later change, if an older release ran"
+		return BypassDoubt + "; any later change, if an older release ran"
 	case m.Level != 0 && !m.Supports(topology.Level4):
 		return "later changes, if a host of an older release led the shard"
 	case m.Shards[j.ID].Overridden != 0 && !m.Restore.Created.IsZero():
@@ -297,10 +297,9 @@ func (f *Findings) doubt(j *journalread.Shard) string {
 }
 
 // BypassDoubt is the Doubt of a shard that would be exact if all hosts wrote bypass markers.
-const BypassDoubt = "later deletes, if some disks were offline while the others were full"
+const BypassDoubt = "later deletes, if the disks were full"
 
-// doubtBypass comes last, so that it hides no other doubt. A shard has only one, so these deletes may also be
-// missing if its Doubt names another loss, such as FewCopiesDoubt or an earlier rollback.
+// doubtBypass comes last, so that it hides no other doubt.
 func (f *Findings) doubtBypass() {
 	for i := range f.Shards {
 		if sh := &f.Shards[i]; sh.Exact && len(f.Map.Disks) > 1 && !f.Map.Supports(topology.Level6) {

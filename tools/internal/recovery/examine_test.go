@@ -144,7 +144,7 @@ func TestWhenTheJournalOfASingleReplicaIsExact(t *testing.T) {
 	}{
 		"an older release":  {func(_ *cluster, f *Findings) { f.Map.Level = topology.Level3 }, "a host of an older release"},
 		"this release":      {func(_ *cluster, f *Findings) { f.Map.Level = topology.Level6 }, ""},
-		"no bypass markers": {func(_ *cluster, f *Findings) { f.Map.Level = topology.Level5 }, "offline while the others were full"},
+		"no bypass markers": {func(_ *cluster, f *Findings) { f.Map.Level = topology.Level5 }, BypassDoubt},
 		"no bypass markers, and one disk": {func(_ *cluster, f *Findings) {
 			f.Map.Level, f.Map.Disks = topology.Level4, f.Map.Disks[:1]
 		}, ""},

@@ -10,7 +10,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-const offlineCondition = "unless other disks were offline at the failure or while the disks were full"
+const offlineCondition = "unless other disks were offline at the failure, or the disks were full"
 
 // Each subset of a group's disks is missing or damaged in turn. The journal's copies are on the first m+1.
 func TestWhichDisksCanHideTheLastChange(t *testing.T) {
@@ -74,7 +74,7 @@ func TestAReportIsExactOnlyIfEveryQuorumWasRead(t *testing.T) {
 
 func TestTheDoubtBelowLevel6HidesNoOther(t *testing.T) {
 	for offline, want := range []string{
-		BypassDoubt + "\n", BypassDoubt + "; any later change, if other disks were offline at the failure\n", FewCopiesDoubt + "\n",
+		BypassDoubt + "\n", BypassDoubt + "; any later change, if other disks were offline at the failure\n", FewCopiesDoubt + "; " + BypassDoubt + "\n",
 	} {
 		withCluster(t, fmt.Sprint(offline, " disks are missing"), func(c *cluster) {
 			c.m.Shards[1].Replicas = c.m.Shards[1].Replicas[:1]

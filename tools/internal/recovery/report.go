@@ -215,37 +215,45 @@ func (f *Findings) render(out io.Writer) {
 	w := ui.NewTable(out)
 	w.Line("\nSHARD\tSOURCE\tROWS\tCOMPLETE UP TO\tMAY BE MISSING")
 	for _, sh := range f.Shards {
-		rows, until, missing := "-", "-", "later changes: the last 5 s, or more if the journal was behind or data disks were restored"
+		rows, until := "-", "-"
 		if sh.Rows > 0 {
 			rows = fmt.Sprint(sh.Rows)
 		}
 		if !sh.Until.IsZero() {
 			until = stamp(sh.Until)
 		}
-		switch {
-		case sh.Source == fromNothing:
-			missing = "everything"
-		case sh.Source != fromJournal:
-			missing = "writes that had not reached this replica"
-		case sh.Damaged && sh.Until.IsZero():
-			missing = "any change"
-		case sh.Damaged: // the arrival of a row may be lost, and its departure kept
-			missing = "any later change, and older objects that a later split or move has copied"
-		case sh.Doubt == BypassDoubt && sh.DisksUnread:
-			missing = sh.Doubt + "; any later change, if other disks were offline at the failure"
-		case sh.Doubt != "":
-			missing = sh.Doubt
-		case sh.Exact && sh.DisksUnread:
-			missing = "nothing that was acknowledged, unless other disks were offline at the failure or while the disks were full"
-		case sh.Exact:
-			missing = "nothing that was acknowledged"
-		}
-		w.Line("%d\t%s\t%s\t%s\t%s", sh.Shard, sh.Source, rows, until, missing)
+		w.Line("%d\t%s\t%s\t%s\t%s", sh.Shard, sh.Source, rows, until, sh.mayBeMissing())
 	}
 	w.Flush()
 	if !f.MapWritten.IsZero() {
 		fmt.Fprintf(out, "The cluster map is that of %s. Storage classes and settings that were changed later, just before the failure, are missing: see `ashlar class list`.\n", stamp(f.MapWritten))
 	}
+}
+
+// mayBeMissing never rules out deletes on full disks. They do not wait for the journal, and a full disk with bad
+// blocks, or one of an older release, can store no evidence of them.
+func (sh Shard) mayBeMissing() string {
+	switch {
+	case sh.Source == fromNothing:
+		return "everything"
+	case sh.Source != fromJournal:
+		return "writes that had not reached this replica"
+	case sh.Damaged && sh.Until.IsZero():
+		return "any change"
+	case sh.Damaged: // the arrival of a row may be lost, and its departure kept
+		return "any later change, and older objects that a later split or move has copied"
+	case sh.Doubt == BypassDoubt && sh.DisksUnread:
+		return sh.Doubt + "; any later change, if other disks were offline at the failure"
+	case strings.HasPrefix(sh.Doubt, BypassDoubt):
+		return sh.Doubt
+	case sh.Doubt != "":
+		return sh.Doubt + "; " + BypassDoubt
+	case sh.Exact && sh.DisksUnread:
+		return "nothing that was acknowledged, unless other disks were offline at the failure, or the disks were full"
+	case sh.Exact:
+		return "nothing that was acknowledged, unless the disks were full"
+	}
+	return "later changes: the last 5 s, or more if the journal was behind or data disks were restored"
 }
 
 // Render prints the report for people.

@@ -9,6 +9,20 @@ import (
 	"ashlar/s3gw/store"
 )
 
+// Full disks may have stored no evidence of a delete, so nothing that a recovery finds may rule one out.
+func TestNoRowOfAReportRulesOutDeletesOnFullDisks(t *testing.T) {
+	for _, doubt := range []string{"", BypassDoubt, BypassDoubt + "; more", FewCopiesDoubt, otherHistoryDoubt} {
+		for _, unread := range []bool{false, true} {
+			sh := Shard{Source: fromJournal, Exact: doubt == "", Doubt: doubt, DisksUnread: unread}
+			var out strings.Builder
+			(&Findings{Shards: []Shard{sh}}).render(&out)
+			if text := out.String(); strings.Count(text, "the disks were full") != 1 || !strings.Contains(text, doubt) {
+				t.Errorf("the report of %+v is\n%s", sh, text)
+			}
+		}
+	}
+}
+
 func TestLostObjectsPutTheEndOfAJournalInDoubt(t *testing.T) {
 	for _, source := range []string{fromJournal, "replica on a1"} {
 		for lost := range uint64(2) {
