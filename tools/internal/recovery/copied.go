@@ -22,6 +22,9 @@ func (r *Run) RejectCopy(cause, remedy string) error {
 	}
 }
 
+// anyLaterChangeDoubt is the Doubt of a shard of which a copy has only the journal.
+const anyLaterChangeDoubt = "any later change"
+
 // doubtCopy withdraws what the findings promise of a copy's journals.
 func (r *Run) doubtCopy(f *Findings) error {
 	if !r.Copied {
@@ -30,7 +33,7 @@ func (r *Run) doubtCopy(f *Findings) error {
 	for i := range f.Shards {
 		switch sh := &f.Shards[i]; {
 		case !sh.hasReplica:
-			sh.Exact, sh.Doubt = false, "any later change"
+			sh.Exact, sh.Doubt = false, anyLaterChangeDoubt
 		case sh.Exact:
 			sh.Exact, sh.Doubt = false, "changes from the time of the copy"
 		}

@@ -83,7 +83,7 @@ type Shard struct {
 	// journal's last complete change.
 	Index uint64    `json:"index"`
 	Until time.Time `json:"complete_until,omitzero"`
-	// Exact: the source has every change that was acknowledged, except perhaps deletes on full disks. Doubt
+	// Exact: the source has every change that was acknowledged, unless the disks were full. Doubt
 	// says what it may lack although responses normally wait for it.
 	Exact bool   `json:"exact"`
 	Doubt string `json:"doubt,omitempty"`
@@ -297,7 +297,7 @@ func (f *Findings) doubt(j *journalread.Shard) string {
 }
 
 // BypassDoubt is the Doubt of a shard that would be exact if all hosts wrote bypass markers.
-const BypassDoubt = "later deletes, if the disks were full"
+const BypassDoubt = "later changes such as deletes or revoked access, if the disks were full"
 
 // doubtBypass comes last, so that it hides no other doubt.
 func (f *Findings) doubtBypass() {

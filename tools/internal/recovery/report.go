@@ -230,8 +230,8 @@ func (f *Findings) render(out io.Writer) {
 	}
 }
 
-// mayBeMissing never rules out deletes on full disks. They do not wait for the journal, and a full disk with bad
-// blocks, or one of an older release, can store no evidence of them.
+// mayBeMissing never rules out the changes that a full store accepts, such as deletes. They do not wait for the
+// journal, and a full disk with bad blocks, or one of an older release, may store no evidence of them.
 func (sh Shard) mayBeMissing() string {
 	switch {
 	case sh.Source == fromNothing:
@@ -244,7 +244,7 @@ func (sh Shard) mayBeMissing() string {
 		return "any later change, and older objects that a later split or move has copied"
 	case sh.Doubt == BypassDoubt && sh.DisksUnread:
 		return sh.Doubt + "; any later change, if other disks were offline at the failure"
-	case strings.HasPrefix(sh.Doubt, BypassDoubt):
+	case sh.Doubt == anyLaterChangeDoubt, strings.HasPrefix(sh.Doubt, BypassDoubt):
 		return sh.Doubt
 	case sh.Doubt != "":
 		return sh.Doubt + "; " + BypassDoubt

@@ -23,6 +23,12 @@ func TestNoRowOfAReportRulesOutDeletesOnFullDisks(t *testing.T) {
 	}
 }
 
+func TestNoConditionLimitsTheDoubtOfAnyLaterChange(t *testing.T) {
+	if got := (Shard{Source: fromJournal, Doubt: anyLaterChangeDoubt}).mayBeMissing(); got != "any later change" {
+		t.Errorf("it is %q", got)
+	}
+}
+
 func TestLostObjectsPutTheEndOfAJournalInDoubt(t *testing.T) {
 	for _, source := range []string{fromJournal, "replica on a1"} {
 		for lost := range uint64(2) {
