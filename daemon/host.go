@@ -451,6 +451,7 @@ func reportShards(r *placement.Report, shards *replica.Host) {
 	}
 	r.Lost, r.Leaderless, r.Outdated = shards.Lost(), shards.Leaderless(), shards.Outdated()
 	r.ShardsHeld, r.ReplicasBelow = shards.ShardsHeld(), shards.ReplicasBelow()
+	r.StoreDamaged = shards.HadDamage()
 }
 
 // assemble puts the rooms together, from the disks upwards.

@@ -107,6 +107,8 @@ type Report struct {
 	KeepBefore time.Time
 	// Comparing says that the journal on one of its disks has yet to be compared with the metadata shards.
 	Comparing bool
+	// StoreDamaged says that its metadata store is damaged, or that a lost replica was set aside with one.
+	StoreDamaged bool
 }
 
 // Shard is the committed configuration of a metadata shard, as its leader knows it.
@@ -271,6 +273,7 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 	}
 	req.LaggingHosts = wire.Numbers[uint32](r.Lagging)
 	req.LostReplicas = wire.Numbers[uint64](r.Lost)
+	req.StoreDamaged = r.StoreDamaged
 	req.LeaderlessReplicas = wire.Numbers[uint64](r.Leaderless)
 	req.OutdatedReplicas = wire.Numbers[uint64](r.Outdated)
 	req.Full = full || slices.ContainsFunc(r.Disks, func(d Disk) bool { _, known := b.sent[d.ID]; return !known })

@@ -146,6 +146,8 @@ type Worst struct {
 	// Shards without a majority, and those that cannot lose one more replica.
 	NoMajority int `json:"shards_without_majority"`
 	ShardsEdge int `json:"shards_at_the_edge"`
+	// ShardsDamaged are those of NoMajority that still serve what they can read from a damaged metadata store.
+	ShardsDamaged int `json:"shards_damaged,omitempty"`
 }
 
 // Survival is the number of further losses of one kind at a time, any of them.
@@ -258,6 +260,8 @@ type Facts struct {
 	NewVoter []ashlar.ShardID
 	// Held are the shards that are unavailable although they have a leader.
 	Held map[ashlar.ShardID]Journal
+	// DamagedStores are the online hosts that report damage of their metadata store, even if they lead nothing.
+	DamagedStores []ashlar.HostID
 	// NotVoting are the new replicas of changes under way. Replicas does not tell that of a lost one.
 	NotVoting map[ashlar.ReplicaID]bool
 	// Moves is what the leader saw of pieces on their way to other disks.

@@ -163,10 +163,16 @@ func (st Status) goOn() string {
 	} else if st.Room != nil && st.Room.GroupsFull > 0 {
 		only = append(only, fmt.Sprintf("in %d of %s", st.Groups-st.Room.GroupsFull, plural(st.Groups, "group")))
 	}
-	if n := st.Worst.NoMajority; n > 0 {
+	if n := st.Worst.withoutMajority(); n > 0 {
 		only = append(only, fmt.Sprintf("for keys of %d of %s", st.Shards-n, plural(st.Shards, "metadata shard")))
 	}
 	switch {
+	case st.Shards > 0 && st.Worst.withoutMajority() == st.Shards:
+		return "rejected: no metadata shard is available"
+	case st.Worst.ShardsDamaged > 0 && len(only) > 0:
+		return "accepted " + strings.Join(only, ", ") + " only, and unreliable: " + st.damagedShards()
+	case st.Worst.ShardsDamaged > 0:
+		return "unreliable: " + st.damagedShards()
 	case len(only) > 0:
 		return "accepted " + strings.Join(only, ", ") + " only"
 	case st.ShardsUnconfirmed > 0:
@@ -180,6 +186,10 @@ func (st Status) goOn() string {
 		writes.Disks = min(writes.Disks, st.Reads.Disks)
 	}
 	return "accepted after losing " + st.survives(writes)
+}
+
+func (st Status) damagedShards() string {
+	return fmt.Sprintf("%d of %s in a damaged store", st.Worst.ShardsDamaged, plural(st.Shards, "metadata shard"))
 }
 
 // fullStateVolumes names the hosts that reject new metadata.
@@ -218,8 +228,11 @@ func (st Status) survivesNow() string {
 	if n := st.Worst.Unreadable; n > 0 {
 		lost = append(lost, fmt.Sprintf("%d of %s cannot be read", n, plural(st.Groups, "group")))
 	}
-	if n := st.Worst.NoMajority; n > 0 {
+	if n := st.Worst.withoutMajority(); n > 0 {
 		lost = append(lost, fmt.Sprintf("%d of %s without a majority", n, plural(st.Shards, "metadata shard")))
+	}
+	if st.Worst.ShardsDamaged > 0 {
+		lost = append(lost, st.damagedShards())
 	}
 	if len(lost) > 0 {
 		return "nothing more: " + strings.Join(lost, ", ")

@@ -11,7 +11,7 @@ import (
 
 // unavailableShards raises the shards that serve nothing, with the remedy that fits the cause.
 func (r *raiser) unavailableShards() {
-	var lost, rolledBack, undecided, leaderless, hosts, offline, recovering, listing, comparing, damaged []string
+	var lost, rolledBack, undecided, leaderless, hosts, offline, recovering, listing, comparing, damaged, stopped []string
 	var cause string
 	survivors := false
 	for i := range r.m.Shards {
@@ -19,8 +19,10 @@ func (r *raiser) unavailableShards() {
 		case s.spare() >= 0:
 		case !r.m.Shards[i].Import.IsZero() || r.m.Shards[i].Survivor != 0:
 			recovering = append(recovering, fmt.Sprint(i))
-		case s.held.State == JournalStoreDamaged:
+		case s.damaged:
 			damaged = append(damaged, r.hostName(r.m.Shards[i].Replicas[0].Host))
+		case s.beyondRepair() && len(r.m.Shards[i].All()) == 1 && slices.Contains(r.f.DamagedStores, r.m.Shards[i].Replicas[0].Host):
+			stopped = append(stopped, r.hostName(r.m.Shards[i].Replicas[0].Host))
 		case s.beyondRepair():
 			lost, survivors = append(lost, fmt.Sprint(i)), survivors || s.lost < s.voters
 			for _, rep := range r.m.Shards[i].All() {
@@ -43,14 +45,10 @@ func (r *raiser) unavailableShards() {
 			offline = append(offline, fmt.Sprint(i))
 		}
 	}
-	if n := len(damaged); n > 0 {
-		slices.Sort(damaged)
-		r.add(ShardsLost, "", "`ashlar recover` brings the rows back from the data disks",
-			"The metadata store on %s is damaged, and has the only replica of %s. Requests that need a damaged row fail, and all writes can stop.",
-			list(slices.Compact(damaged)), plural(n, "metadata shard"))
-		if n == r.st.Worst.NoMajority {
-			return
-		}
+	r.damagedStores(stopped, "Requests for their keys get 503, and unreferenced data is not freed. A restart does not repair it.")
+	r.damagedStores(damaged, "Requests that need a damaged row fail, and all writes can stop.")
+	if r.st.Worst.withoutMajority() == 0 {
+		return
 	}
 	var next []string
 	if len(offline) > 0 {
@@ -73,15 +71,17 @@ func (r *raiser) unavailableShards() {
 	if len(leaderless) > 0 {
 		next = append(next, "check the network and the journals of the hosts of shard "+list(leaderless)+", which are up but have no leader")
 	}
-	if len(lost)+len(rolledBack)+len(leaderless)+len(recovering) == 0 {
+	if len(lost)+len(stopped)+len(rolledBack)+len(leaderless)+len(recovering) == 0 {
 		next = append(next, "no metadata was discarded")
 	}
 	if len(rolledBack) > 0 {
 		next = append(next, "see "+ShardsRolledBack)
 		r.rolledBackShards(rolledBack, undecided)
 	}
-	if len(lost) > 0 {
+	if len(lost)+len(stopped) > 0 {
 		next = append(next, "see "+ShardsLost)
+	}
+	if len(lost) > 0 {
 		slices.Sort(hosts)
 		left := "No replica has the rows."
 		if survivors {
@@ -92,7 +92,21 @@ func (r *raiser) unavailableShards() {
 			plural(len(lost), "metadata shard"), list(lost), list(slices.Compact(hosts)), left)
 	}
 	r.add(ShardsUnavailable, "", strings.Join(next, "; "),
-		"%s without a majority: their keys are neither read nor written.", plural(r.st.Worst.NoMajority, "metadata shard"))
+		"%s without a majority: their keys are neither read nor written.", plural(r.st.Worst.withoutMajority(), "metadata shard"))
+}
+
+// withoutMajority counts the shards that serve nothing.
+func (w Worst) withoutMajority() int { return w.NoMajority - w.ShardsDamaged }
+
+// damagedStores raises the shards whose only replica is in a damaged metadata store. Hosts has the host of each.
+func (r *raiser) damagedStores(hosts []string, effect string) {
+	n := len(hosts)
+	if n == 0 {
+		return
+	}
+	slices.Sort(hosts)
+	r.add(ShardsLost, "", "`ashlar recover` brings the rows back from the data disks",
+		"The metadata store on %s is damaged, and has the only replica of %s. %s", list(slices.Compact(hosts)), plural(n, "metadata shard"), effect)
 }
 
 // mayHaveAbandonedJournal reports whether the shard was added after a restore whose time is unknown. If the disks have

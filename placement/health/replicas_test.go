@@ -85,6 +85,51 @@ func TestEachUnavailableShardGetsTheRemedyOfItsCause(t *testing.T) {
 	}
 }
 
+// Shards in a damaged store count as unavailable in every number, but the text says which of them still serve.
+func TestDamagedStoreBesideOtherShards(t *testing.T) {
+	const serves, stopped, wiped, intact = 1, 2, 3, 4 // the host of a shard's only replica
+	for _, test := range []struct {
+		hosts       []ashlar.HostID
+		unavailable int
+		says        []string
+	}{
+		{[]ashlar.HostID{serves, serves, intact}, 2, []string{"nothing more: 2 of 3 metadata shards in a damaged store\n", "  unreliable: 2 of 3"}},
+		{[]ashlar.HostID{serves, stopped, intact}, 2, []string{
+			"nothing more: 1 of 3 metadata shards without a majority, 1 of 3 metadata shards in a damaged store\n",
+			"accepted for keys of 2 of 3 metadata shards only, and unreliable: 1 of 3", "SHARDS_UNAVAILABLE  1 metadata shard without",
+			"of 1 metadata shard. Requests that need", "of 1 metadata shard. Requests for their keys get 503",
+		}},
+		{[]ashlar.HostID{stopped, wiped}, 2, []string{"rejected: no metadata shard is available", "is damaged", "1 metadata shard (1) lost the data"}},
+	} {
+		m, f := withShard(t)
+		m.Shards, f.Replicas, f.Held = nil, replicaStates{}, map[ashlar.ShardID]Journal{}
+		f.DamagedStores = []ashlar.HostID{serves, stopped}
+		for i, host := range test.hosts {
+			id := ashlar.ReplicaID(i + 1)
+			m.Shards = append(m.Shards, topology.Shard{Replicas: []topology.Replica{{ID: id, Host: host}}, Moved: 1})
+			if host != intact {
+				f.Replicas[id] = ReplicaLost
+			}
+			if host == serves {
+				f.Held[ashlar.ShardID(i)] = Journal{State: JournalStoreDamaged}
+			}
+		}
+		var text strings.Builder
+		st := Judge(m, f)
+		if err := st.Render(&text); err != nil || st.Verdict != Unavailable || st.Worst.NoMajority != test.unavailable {
+			t.Errorf("%v: %s, %+v, %v", test.hosts, st.Verdict, st.Worst, err)
+		}
+		for _, phrase := range test.says {
+			if !strings.Contains(text.String(), phrase) {
+				t.Errorf("%v: the status lacks %q:\n%s", test.hosts, phrase, &text)
+			}
+		}
+		if sh := Shards(m, f)[0]; sh.State != "unavailable" || sh.Replicas[0].State != ReplicaLost || sh.StoreDamaged != (test.hosts[0] == serves) {
+			t.Errorf("%v: %+v", test.hosts, sh)
+		}
+	}
+}
+
 func TestReplicasAreCountedOverAllShards(t *testing.T) {
 	m, f := withShard(t)
 	m.Shards, f.NoSeat = nil, 2

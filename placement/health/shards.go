@@ -38,6 +38,9 @@ type Shard struct {
 	Bytes uint64 `json:"bytes"`
 	// JournalNewer: the journal on the data disks has changes that its replicas lack.
 	JournalNewer bool `json:"journal_newer,omitempty"`
+	// StoreDamaged: its only replica still leads, and serves what it can read from a damaged metadata store.
+	// The other fields show it as unavailable and lost, because a recovery has to replace it.
+	StoreDamaged bool `json:"store_damaged,omitempty"`
 	// Comparing says why it does not serve yet, if it cannot be compared with its journal.
 	Comparing string `json:"comparing,omitempty"`
 	// ForgotOnlyReplicas: all shards serve, and an outdated quorum lacks nothing but replicas of some.
@@ -81,13 +84,17 @@ type standing struct {
 	catchingUp int
 	// held is the zero value unless the shard is unavailable although it has a leader.
 	held Journal
+	// damaged: it counts as unavailable, but serves what it can read from a damaged metadata store.
+	damaged bool
 }
 
 func standingOf(m *topology.Map, f Facts, i int) (s standing) {
 	_, s.leaderless = slices.BinarySearch(f.Leaderless, ashlar.ShardID(i))
 	_, newVoter := slices.BinarySearch(f.NewVoter, ashlar.ShardID(i))
 	s.held = f.Held[ashlar.ShardID(i)]
-	s.leaderless = s.leaderless || s.held.State.Held() || !m.Shards[i].Import.IsZero() || m.Shards[i].Survivor != 0
+	recovering := !m.Shards[i].Import.IsZero() || m.Shards[i].Survivor != 0
+	s.leaderless = s.leaderless || s.held.State.Held() || recovering
+	s.damaged = s.held.State == JournalStoreDamaged && !recovering
 	for _, r := range votersOf(f, &m.Shards[i]) {
 		s.voters++
 		state := f.Replicas[r.ID]
@@ -172,7 +179,9 @@ func Shards(m *topology.Map, f Facts) []Shard {
 			}
 			line.Replicas = append(line.Replicas, Replica{ID: r.ID, Host: h.Name, Zone: h.Zone, Rack: h.Rack, State: state})
 		}
-		switch s := standingOf(m, f, i); {
+		s := standingOf(m, f, i)
+		line.StoreDamaged = s.damaged && len(line.Replicas) == 1
+		switch {
 		case s.spare() < 0 && f.ForgotOnlyReplicas: // it serves with replicas that the list lacks
 			line.State = "degraded"
 		case s.spare() < 0:
@@ -194,6 +203,11 @@ func RenderShards(out io.Writer, shards []Shard) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "SHARD\tSTATE\tLEADER\tREPLICAS")
 	for _, s := range shards {
+		if s.StoreDamaged {
+			only := s.Replicas[0]
+			only.State = "damaged"
+			s.State, s.Leader, s.Replicas = "damaged", only.Host, []Replica{only}
+		}
 		leader := s.Leader
 		if leader == "" {
 			leader = "–"

@@ -170,6 +170,7 @@ func (c *census) shard(m *topology.Map, sh standing) {
 	}
 	c.writes = c.writes.Worst(s)
 	c.worst.NoMajority += one(left < 0)
+	c.worst.ShardsDamaged += one(sh.damaged)
 	c.worst.ShardsEdge += one(left == 0 && on.live < sh.voters)
 }
 

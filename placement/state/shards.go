@@ -91,6 +91,7 @@ type shardHeard struct {
 func (s *Machine) hearShards(now time.Time, host ashlar.HostID, mem *heard, hb Heartbeat) {
 	mem.lost, mem.leaderless, mem.outdated = mem.lost[:0], hb.Leaderless, hb.Outdated
 	mem.shardsHeld, mem.replicasBelow = hb.ShardsHeld, hb.ReplicasBelow
+	mem.storeDamaged = hb.StoreDamaged
 	s.awaitComparison(now, mem)
 	s.keepForReplica(now, hb.KeepBefore)
 	for _, id := range hb.Lost {
@@ -585,6 +586,9 @@ func (s *Machine) shardFacts(f *health.Facts) {
 	for _, h := range s.Map().Hosts {
 		if h.State == topology.HostUp && !s.takesReplicas(&h) {
 			f.ReplicasPaused = append(f.ReplicasPaused, h.Name)
+		}
+		if mem := s.heard[h.ID]; mem != nil && h.State == topology.HostUp && mem.storeDamaged {
+			f.DamagedStores = append(f.DamagedStores, h.ID)
 		}
 	}
 	for i := range s.Map().Shards {

@@ -154,6 +154,8 @@ type Heartbeat struct {
 	KeepBefore time.Time
 	// Comparing says that the journal on one of its disks has yet to be compared with the metadata shards.
 	Comparing bool
+	// StoreDamaged says that its metadata store is damaged, or that a lost replica was set aside with one.
+	StoreDamaged bool
 	// ShardsHeld is one more than the highest shard that the host has state of.
 	ShardsHeld int
 	// ReplicasBelow is one more than the highest id of a replica that it has state of. It is 0
@@ -287,6 +289,7 @@ type heard struct {
 	lost           []ashlar.ReplicaID
 	outdated       []ashlar.ReplicaID
 	leaderless     []ashlar.ReplicaID
+	storeDamaged   bool
 	shardsHeld     int
 	replicasBelow  ashlar.ReplicaID
 	moves          *health.Moves

@@ -567,7 +567,9 @@ type HeartbeatRequest struct {
 	// The least epoch with which a data check must begin to find the pieces that the full repair queue has dropped.
 	RepairCheckEpoch uint64 `protobuf:"varint,73,opt,name=repair_check_epoch,json=repairCheckEpoch,proto3" json:"repair_check_epoch,omitempty"`
 	// The journal on one of its disks has yet to be compared with the metadata shards. False from versions 1 to 5.
-	Comparing     bool `protobuf:"varint,74,opt,name=comparing,proto3" json:"comparing,omitempty"`
+	Comparing bool `protobuf:"varint,74,opt,name=comparing,proto3" json:"comparing,omitempty"`
+	// Its metadata store is damaged, or a lost replica was set aside with one. False from versions 1 to 5.
+	StoreDamaged  bool `protobuf:"varint,75,opt,name=store_damaged,json=storeDamaged,proto3" json:"store_damaged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -871,6 +873,13 @@ func (x *HeartbeatRequest) GetRepairCheckEpoch() uint64 {
 func (x *HeartbeatRequest) GetComparing() bool {
 	if x != nil {
 		return x.Comparing
+	}
+	return false
+}
+
+func (x *HeartbeatRequest) GetStoreDamaged() bool {
+	if x != nil {
+		return x.StoreDamaged
 	}
 	return false
 }
@@ -7591,7 +7600,7 @@ const file_placement_proto_rawDesc = "" +
 	"\fservers_left\x18\x06 \x01(\rR\vserversLeft\x1af\n" +
 	"\x11CertificatesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12;\n" +
-	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\xaf\v\n" +
+	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\xd4\v\n" +
 	"\x10HeartbeatRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -7636,7 +7645,8 @@ const file_placement_proto_rawDesc = "" +
 	"\x0ereplicas_below\x18G \x01(\x04R\rreplicasBelow\x123\n" +
 	"\x16keep_before_unix_nanos\x18H \x01(\x03R\x13keepBeforeUnixNanos\x12,\n" +
 	"\x12repair_check_epoch\x18I \x01(\x04R\x10repairCheckEpoch\x12\x1c\n" +
-	"\tcomparing\x18J \x01(\bR\tcomparing\"\xeb\x03\n" +
+	"\tcomparing\x18J \x01(\bR\tcomparing\x12#\n" +
+	"\rstore_damaged\x18K \x01(\bR\fstoreDamaged\"\xeb\x03\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

@@ -95,6 +95,16 @@ func (h *Host) marked(name string) bool {
 // Damaged reports whether the open store is known to have a damaged file.
 func (h *Host) Damaged() bool { return h.hasDamage.Load() }
 
+// HadDamage reports whether the replicas here are in a damaged store, or one of them was set aside with it.
+func (h *Host) HadDamage() bool {
+	for id := range *h.byID.Load() {
+		if h.gone[id] {
+			return true
+		}
+	}
+	return h.Damaged()
+}
+
 // discard has the next start put a damaged store aside.
 func (h *Host) discard() error {
 	if !h.Damaged() {
