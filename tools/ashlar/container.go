@@ -56,7 +56,6 @@ to the variable's name.
 The image also accepts the command and the variables of MinIO: see docs/tasks/replace-minio.md.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			noteServer()
 			limitHeap()
 			return exit.ByKind(thisContainer(cmd).Serve(cmd.Context()))
 		},

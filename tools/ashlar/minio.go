@@ -51,13 +51,6 @@ func isClientContainer() bool {
 
 func lacksStoreInImageForMinIO() bool { return inImageForMinIO() && !container.HasStore() }
 
-// noteServer keeps a container from passing as a client if its server fails and its script stays up.
-func noteServer() {
-	if lacksStoreInImageForMinIO() {
-		container.NoteServer()
-	}
-}
-
 // changesProcessVariables reports whether a script has changed a variable that applies to an entire process.
 func changesProcessVariables(call minioshell.Call) bool {
 	names := []string{"SSL_CERT_FILE", "SSL_CERT_DIR", "TZ", "GODEBUG", "GOGC", "GOMAXPROCS", "GOMEMLIMIT"}
@@ -90,13 +83,10 @@ func runAsMinIO(ctx context.Context, args []string) error {
 	call := minioshell.Call{Args: args, Environ: os.Environ(), Dir: dir, In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
 	var served atomic.Bool
 	programs := minioshell.Programs{
-		Version:     versionLine(),
-		HasStore:    container.HasStore,
-		MarkIdle:    container.MarkIdle,
-		MarkWaiting: container.MarkWaiting,
-		NoteServer:  noteServer,
+		Version:  versionLine(),
+		HasStore: container.HasStore,
+		MarkIdle: container.MarkIdle,
 		Serve: func(ctx context.Context, call minioshell.Call) error {
-			noteServer()
 			if call.Dir != dir || changesProcessVariables(call) || served.Swap(true) {
 				return serveInChild(ctx, call)
 			}

@@ -208,12 +208,17 @@ func startedByAScript(t *testing.T, bundle string) {
 	}
 }
 
-// withScripts has an alias for another host, and scripts in /tmp. The script gate waits for the file /tmp/go.
+// gate waits for the file /tmp/go.
+const gate = "touch /tmp/waits; until [ -e /tmp/go ]; do sleep 0.1; done"
+
+// withScripts has an alias for another host, and scripts in /tmp.
 func withScripts(t *testing.T, bundle, command string) store {
 	s := asMinIO(t, bundle, "", "MC_HOST_other=http://key:secret@keycloak:1")
 	s.command, s.volumes = inShell(command), map[string]string{"/tmp": t.TempDir()}
 	for name, text := range map[string]string{
-		"gate":   "#!/bin/sh\ntouch /tmp/waits; until [ -e /tmp/go ]; do sleep 0.1; done",
+		"gate":   "#!/bin/sh\n" + gate,
+		"client": "#!/usr/bin/env bash\n" + gate + "; exec /usr/bin/sleep infinity",
+		"linger": "#!/bin/sh\ntouch /tmp/waits; sleep infinity",
 		"serve":  "#!/bin/sh\nexec minio server /data",
 		"stay":   "#!/usr/bin/env bash\nexec sleep infinity",
 		"shared": "#!/bin/sh\n. /tmp/gate; if [ $1 = server ]; then /tmp/serve; fi; tail -f /dev/null",
@@ -254,10 +259,13 @@ func clientBeforeItServes(t *testing.T, bundle string) {
 
 // clientThatStays passes the health check when it has finished, at each start.
 func clientThatStays(t *testing.T, bundle string) {
-	for _, command := range []string{
-		". /tmp/gate; tail -f /dev/null", "/tmp/shared client", "/tmp/gate; exec /tmp/stay", "/tmp/gate & /tmp/stay", ": <(:); /tmp/gate & sleep infinity",
+	for _, command := range [][]string{
+		inShell(gate + "; tail -f /dev/null"), {"/tmp/client"}, {"sh", "/tmp/client"},
+		inShell("{ " + gate + "; } & sleep infinity"), inShell(": <(:); { " + gate + "; } & sleep infinity"),
+		inShell("sleep infinity < <(" + gate + ")"),
 	} {
-		s := withScripts(t, bundle, command)
+		s := withScripts(t, bundle, "")
+		s.command = command
 		for range 2 {
 			c := s.run(t).unhealthyAtTheGate().passes("touch", "/tmp/go").healthy()
 			c.passes("rm", "/tmp/go", "/tmp/waits")
@@ -271,8 +279,12 @@ func clientThatStays(t *testing.T, bundle string) {
 			t.Skip(err)
 		}
 		s := withScripts(t, bundle, "")
-		s.mounts["/dev/podman-init"], s.command = program, []string{"/dev/podman-init", "--", "/tmp/shared", "client"}
+		s.mounts["/dev/podman-init"], s.command = program, []string{"/dev/podman-init", "--", "/tmp/client"}
 		s.run(t).unhealthyAtTheGate().passes("touch", "/tmp/go").healthy()
+		s = withScripts(t, bundle, "")
+		s.mounts["/dev/podman-init"] = program
+		s.command = append([]string{"/dev/podman-init", "--"}, inShell("cd /absent && /tmp/serve; exec /tmp/linger")...)
+		s.run(t).unhealthyAtTheGate()
 	})
 }
 
@@ -285,15 +297,15 @@ func endlessButNoClient(t *testing.T, bundle string) {
 		"ashlar container; touch /tmp/waits; sleep infinity",
 		"cd /absent && minio server /data; touch /tmp/waits; sleep infinity",
 		"/tmp/serve >/absent/log & wait; touch /tmp/waits; sleep infinity",
+		"cd /absent && /tmp/serve; touch /tmp/waits; sleep infinity",
+		"cd /absent && minio server /data; exec /tmp/linger",
+		// These pass the gate at once.
+		"touch /tmp/go; . /tmp/gate; tail -f /dev/null", "touch /tmp/go; /tmp/shared client",
+		"touch /tmp/go; /tmp/gate; exec /tmp/stay", "touch /tmp/go; /tmp/gate & /tmp/stay",
 	} {
 		t.Run(command, func(t *testing.T) { withScripts(t, bundle, command).run(t).unhealthyAtTheGate() })
 	}
-	t.Run("no note can be written", func(t *testing.T) {
-		s := withScripts(t, bundle, "MINIO_KMS_MASTER_KEY=k:x /tmp/serve; touch /tmp/waits; sleep infinity")
-		s.mounts["/dev/shm"] = t.TempDir()
-		s.run(t).unhealthyAtTheGate()
-	})
-	c := withScripts(t, bundle, ". /tmp/gate").run(t).unhealthyAtTheGate()
+	c := withScripts(t, bundle, gate).run(t).unhealthyAtTheGate()
 	check(t, c.runc("exec", "--detach", c.id, "sh", "-c", "touch /tmp/entered; sleep infinity").Run())
 	c.passes("test", "-e", "/tmp/entered").unhealthyAtTheGate()
 }

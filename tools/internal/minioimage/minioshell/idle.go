@@ -5,12 +5,6 @@ package minioshell
 
 import (
 	"context"
-	"io"
-	"os"
-	"path/filepath"
-	"slices"
-	"strings"
-	"sync"
 	"time"
 
 	"mvdan.cc/sh/v3/interp"
@@ -61,98 +55,19 @@ func (p *Programs) substituteProcess(ctx context.Context, op syntax.ProcOperator
 	return file, nil
 }
 
-// namesServer reports whether a script has the command `minio server`. A fault can make the script skip it.
-func namesServer(file *syntax.File) bool {
-	for node := range syntax.Preorder(file) {
-		if call, ok := node.(*syntax.CallExpr); ok && isServerCommand(unquoted(call.Args)) {
-			return true
-		}
-	}
-	return false
-}
-
-// isServerCommand accepts any wrapper before the program, options after it, and the script of a shell's -c.
-func isServerCommand(words []string) bool {
-	if len(words) == 0 || slices.Contains([]string{"echo", "printf", ":", "mc"}, filepath.Base(words[0])) {
-		return false
-	}
-	inShell := false
-	for i, word := range words[:len(words)-1] {
-		switch strings.Trim(filepath.Base(word), `"'`) {
-		case "sh", "bash":
-			inShell = true
-		case "minio", "docker-entrypoint.sh":
-			if slices.Contains(words[i:], "server") {
-				return true
-			}
-		case "-c":
-			script, err := syntax.NewParser().Parse(strings.NewReader(words[i+1]), "")
-			if inShell && err == nil && namesServer(script) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// unquoted returns the text of each word without the quotes at its ends.
-func unquoted(words []*syntax.Word) (texts []string) {
-	for _, word := range words {
-		var printed strings.Builder
-		_ = syntax.NewPrinter().Print(&printed, word) // a Builder does not fail
-		text := printed.String()
-		if last := len(text) - 1; last > 0 && text[0] == text[last] && (text[0] == '"' || text[0] == '\'') {
-			text = text[1:last]
-		}
-		texts = append(texts, text)
-	}
-	return texts
-}
-
-func (p *Programs) noteServer() {
-	if p.NoteServer != nil {
-		p.NoteServer()
-	}
-}
-
-// idle is a command that only a stop signal, kill or timeout ends.
+// idle is a command that only a stop signal, kill or timeout ends. In a client, it calls MarkIdle as soon as it
+// is all that runs in this process. Nothing can start after that, until it ends.
 func (p *Programs) idle(ctx context.Context) error {
-	defer p.markWhenAlone(ctx, p.MarkIdle)()
+	for p.concurrent.Load() > 0 {
+		if err := ashlar.Sleep(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+	_, hasTimeout := ctx.Deadline()
+	isClient := p.hasClientScript.Load() && !p.mayServe.Load()
+	if isClient && !hasTimeout && p.MarkIdle != nil {
+		defer p.MarkIdle()()
+	}
 	<-ctx.Done()
 	return ctx.Err()
-}
-
-// markWhenAlone calls mark as soon as the caller's command is all that runs in this process. Nothing can start
-// after that, until the command ends. The caller must then call end.
-func (p *Programs) markWhenAlone(ctx context.Context, mark func() (unmark func())) (end func()) {
-	if _, hasTimeout := ctx.Deadline(); hasTimeout || mark == nil {
-		return func() {}
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	var marking sync.WaitGroup
-	marking.Go(func() {
-		for p.concurrent.Load() > 0 {
-			if ashlar.Sleep(ctx, time.Second) != nil {
-				return
-			}
-		}
-		defer mark()()
-		<-ctx.Done()
-	})
-	return func() {
-		cancel()
-		marking.Wait()
-	}
-}
-
-// namesInterpreter reports whether a file begins with #!. The interpreter runs any other script in this
-// process, without the handlers that count its jobs.
-func namesInterpreter(path string) bool {
-	f, err := os.Open(path)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	start, _ := io.ReadAll(io.LimitReader(f, 2)) // too short after an error
-	return string(start) == "#!"
 }

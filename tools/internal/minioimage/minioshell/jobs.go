@@ -64,8 +64,6 @@ func (s *script) runJob(ctx context.Context) error {
 	j.code = codeOf(in.Builtin(j.ctx, []string{"eval", fmt.Sprintf(`%s=%s; %s "$@"`, thisJob, j.id, jobBody)}))
 	if j.code != 0 && j.ctx.Err() != nil {
 		j.code = terminated
-	} else if j.code != 0 { // it may have failed on its way to the server, such as at a redirection
-		s.programs.noteServer()
 	}
 	return nil
 }

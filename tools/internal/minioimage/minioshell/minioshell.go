@@ -32,13 +32,13 @@ type Programs struct {
 	Health func(context.Context) error
 	// Writable returns an error if too few disks are online for writes.
 	Writable func(context.Context) error
-	// MarkIdle is called when a command that never ends is all that runs in this process, and MarkWaiting
-	// when a script in a child process is. Both may be nil.
-	MarkIdle, MarkWaiting func() (unmark func())
-	// NoteServer is called when a script may be meant to run a server, even if none starts. It may be nil.
-	NoteServer func()
-	Version    string
+	// MarkIdle is called when a client's script has reached a command that never ends, and nothing else runs
+	// in this process. It may be nil.
+	MarkIdle func() (unmark func())
+	Version  string
 
+	// A process is a client if it has a client's script, and no script or command that may start a server.
+	hasClientScript, mayServe atomic.Bool
 	// concurrent counts the jobs, the process substitutions and the commands in pipelines that run in this process.
 	concurrent atomic.Int64
 	// served makes a stop signal the regular end of a script.
@@ -88,6 +88,7 @@ func (p *Programs) minio(ctx context.Context, c Call) error {
 		return err
 	}
 	p.served.Store(true)
+	p.mayServe.Store(true)
 	return p.Serve(ctx, c)
 }
 

@@ -48,6 +48,8 @@ type script struct {
 	programs *Programs
 	name     string
 	started  time.Time
+	// path is the value of PATH at the start.
+	path string
 	// failures numbers the runs of the trap for ERR. afterAction has a run's variables under its number.
 	failures    atomic.Int64
 	afterAction sync.Map
@@ -71,16 +73,24 @@ func (p *Programs) shell(ctx context.Context, c Call) error {
 	if err != nil {
 		return err
 	}
+	if source != fromInput && isClientScript(c, text) {
+		p.hasClientScript.Store(true)
+	} else {
+		p.mayServe.Store(true)
+	}
+	isTyped := source == fromInput && ui.IsTerminal(c.In)
+	return p.interpret(ctx, c, text, name, slices.Concat(withoutIgnoredOptions(options), []string{"--"}, params), isTyped)
+}
+
+// interpret runs a script, or the commands that a person types. The params are arguments of the command set.
+func (p *Programs) interpret(ctx context.Context, c Call, text, name string, params []string, isTyped bool) error {
 	file, err := parse(text, name)
 	if err != nil {
 		return err
 	}
-	if namesServer(file) {
-		p.noteServer()
-	}
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	foreground, interrupt := context.WithCancel(ctx)
-	s := &script{programs: p, name: name, life: life, started: time.Now()}
+	s := &script{programs: p, name: name, life: life, started: time.Now(), path: c.Getenv("PATH")}
 	s.mu.files = map[string]*os.File{}
 	defer s.close()
 	defer end()
@@ -88,13 +98,13 @@ func (p *Programs) shell(ctx context.Context, c Call) error {
 	// After `set -a`, a script that runs as a process would inherit the traps of its parent.
 	environ := slices.DeleteFunc(slices.Clone(c.Environ), func(line string) bool { return strings.HasPrefix(line, private) })
 	runner, err := interp.New(interp.Env(expand.ListEnviron(append(environ, "BASH_SOURCE="+name)...)), interp.Dir(c.Dir),
-		interp.StdIO(c.In, c.Out, c.Err), interp.Params(slices.Concat(withoutIgnoredOptions(options), []string{"--"}, params)...),
+		interp.StdIO(c.In, c.Out, c.Err), interp.Params(params...),
 		interp.CallHandler(redirectBuiltin), interp.OpenHandler(s.open), interp.ProcSubstHandler(p.substituteProcess),
 		interp.ExecHandlers(func(interp.ExecHandlerFunc) interp.ExecHandlerFunc { return s.exec }))
 	if err != nil {
 		return exit.With(exit.Usage, err)
 	}
-	if source == fromInput && ui.IsTerminal(c.In) {
+	if isTyped {
 		err = prompt(foreground, c, runner)
 	} else {
 		err = runner.Run(foreground, file)
@@ -235,12 +245,13 @@ func (s *script) exec(ctx context.Context, args []string) error {
 		s.programs.concurrent.Add(1)
 		defer s.programs.concurrent.Add(-1)
 	}
+	if variable(ctx, "PATH") != s.path { // the script has computed the variable's name
+		s.programs.mayServe.Store(true)
+	}
 	path, missing := interp.LookPathDir(in.Dir, in.Env, args[0])
 	switch {
 	case missing == nil && !(Has(args[0]) && isThisProgram(path)):
-		if namesInterpreter(path) {
-			defer s.programs.markWhenAlone(ctx, s.programs.MarkWaiting)()
-		}
+		s.programs.mayServe.Store(true)
 		err := interp.DefaultExecHandler(stopWait)(ctx, args)
 		if errors.Is(err, context.Canceled) && s.programs.HasStore() { // it may have run the server, and reports no failure
 			s.programs.served.Store(true)

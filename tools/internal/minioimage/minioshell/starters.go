@@ -5,6 +5,7 @@ package minioshell
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -14,8 +15,11 @@ import (
 
 // start runs a command as a script would.
 func (p *Programs) start(ctx context.Context, c Call, command []string) error {
-	c.Args = append([]string{"sh", "-c", `"$@"`, "sh"}, command...)
-	return p.shell(ctx, c)
+	// A shell, as in `#!/usr/bin/env bash`, checks its own script.
+	if len(command) > 0 && !isClientCommand(command[0]) && !slices.Contains([]string{"sh", "bash"}, filepath.Base(command[0])) {
+		p.mayServe.Store(true)
+	}
+	return p.interpret(ctx, c, `"$@"`, "sh", append([]string{"--"}, command...), false)
 }
 
 func (p *Programs) env(ctx context.Context, c Call) error {
