@@ -23,10 +23,13 @@ var clientCommands = append(strings.Fields(`mc which : [ break cd continue echo 
 // namesPATH finds a script that may give those names to other programs.
 var namesPATH = regexp.MustCompile(`\bPATH\b`)
 
+// programDirs are the paths at which the image has its programs.
+var programDirs = []string{"/bin/", "/usr/bin/", "/opt/bin/", "/opt/bitnami/minio/bin/", "/opt/bitnami/minio-client/bin/"}
+
 // isClientCommand accepts a bare name, or the image's own path.
 func isClientCommand(command string) bool {
 	dir, name := filepath.Split(command)
-	return slices.Contains([]string{"", "/bin/", "/usr/bin/", "/opt/bin/"}, dir) && slices.Contains(clientCommands, name)
+	return (dir == "" || slices.Contains(programDirs, dir)) && slices.Contains(clientCommands, name)
 }
 
 // isClientScript reports whether a script has only clientCommands and calls of its own functions.

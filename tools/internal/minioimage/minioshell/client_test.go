@@ -60,6 +60,8 @@ func TestWhichCommandsAreClients(t *testing.T) {
 		{true, "", []string{"sh", dir + "/client"}},
 		{true, "", []string{"env", "bash", dir + "/client"}},
 		{true, mounted, []string{"sh", "-c", client}},
+		{true, "", []string{"sh", "-c", "false && /opt/bitnami/minio-client/bin/mc ls; sleep infinity"}},
+		{false, "", []string{"sh", "-c", "false && /opt/bitnami/minio/bin/minio server; sleep infinity"}},
 		{false, otherShell, []string{"sh", "-c", client}},
 		{false, mounted, []string{"sh", "-c", "false && curl; sleep infinity"}},
 		{false, mounted, []string{"sh", "-c", "false && serve() { :; } && serve; sleep infinity"}},
