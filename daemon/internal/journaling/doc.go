@@ -60,8 +60,9 @@
 // # Full disks
 //
 // A full disk keeps half a segment per writer for changes. If that is used up on all disks, a shard
-// with fewer than three replicas rejects writes. It still accepts deletes and the cancelling of a
-// split, without the journal, because nothing else would make space. The leader first deletes a
+// with fewer than three replicas rejects writes. It accepts deletes and the cancelling of a split without the
+// journal, because nothing else would make space. So it does with any other transaction that has
+// meta.Options.Removal, such as one that revokes access. The leader first deletes a
 // witness stripe (witness.go) and writes a bypass marker (bypass.go). Each tells a recovery that acknowledged
 // changes may be missing. The deletion alone would not do, because an offline disk keeps its copy of the
 // witness. The marker goes to whichever disks are online, as changes do, and uses the space of tombstones.
