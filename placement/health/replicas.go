@@ -6,12 +6,14 @@ import (
 	"slices"
 	"strings"
 
+	"ashlar"
 	"ashlar/placement/topology"
 )
 
 // unavailableShards raises the shards that serve nothing, with the remedy that fits the cause.
 func (r *raiser) unavailableShards() {
-	var lost, rolledBack, undecided, leaderless, hosts, offline, recovering, listing, comparing, damaged, stopped []string
+	var lost, rolledBack, undecided, leaderless, offline, recovering, listing, comparing, damaged []string
+	var hosts []ashlar.HostID // of the lost replicas
 	var cause string
 	survivors := false
 	for i := range r.m.Shards {
@@ -21,13 +23,11 @@ func (r *raiser) unavailableShards() {
 			recovering = append(recovering, fmt.Sprint(i))
 		case s.damaged:
 			damaged = append(damaged, r.hostName(r.m.Shards[i].Replicas[0].Host))
-		case s.beyondRepair() && len(r.m.Shards[i].All()) == 1 && slices.Contains(r.f.DamagedStores, r.m.Shards[i].Replicas[0].Host):
-			stopped = append(stopped, r.hostName(r.m.Shards[i].Replicas[0].Host))
 		case s.beyondRepair():
 			lost, survivors = append(lost, fmt.Sprint(i)), survivors || s.lost < s.voters
 			for _, rep := range r.m.Shards[i].All() {
 				if r.f.Replicas[rep.ID] == ReplicaLost {
-					hosts = append(hosts, r.hostName(rep.Host))
+					hosts = append(hosts, rep.Host)
 				}
 			}
 		case s.rolledBack():
@@ -45,8 +45,12 @@ func (r *raiser) unavailableShards() {
 			offline = append(offline, fmt.Sprint(i))
 		}
 	}
-	r.damagedStores(stopped, "Requests for their keys get 503, and unreferenced data is not freed. A restart does not repair it.")
-	r.damagedStores(damaged, "Requests that need a damaged row fail, and all writes can stop.")
+	if n := len(damaged); n > 0 {
+		slices.Sort(damaged)
+		r.add(ShardsLost, "", "`ashlar recover` brings the rows back from the data disks",
+			"The metadata store on %s is damaged, and has the only replica of %s. Requests that need a damaged row fail, and all writes can stop.",
+			list(slices.Compact(damaged)), plural(n, "metadata shard"))
+	}
 	if r.st.Worst.withoutMajority() == 0 {
 		return
 	}
@@ -71,25 +75,16 @@ func (r *raiser) unavailableShards() {
 	if len(leaderless) > 0 {
 		next = append(next, "check the network and the journals of the hosts of shard "+list(leaderless)+", which are up but have no leader")
 	}
-	if len(lost)+len(stopped)+len(rolledBack)+len(leaderless)+len(recovering) == 0 {
+	if len(lost)+len(rolledBack)+len(leaderless)+len(recovering) == 0 {
 		next = append(next, "no metadata was discarded")
 	}
 	if len(rolledBack) > 0 {
 		next = append(next, "see "+ShardsRolledBack)
 		r.rolledBackShards(rolledBack, undecided)
 	}
-	if len(lost)+len(stopped) > 0 {
-		next = append(next, "see "+ShardsLost)
-	}
 	if len(lost) > 0 {
-		slices.Sort(hosts)
-		left := "No replica has the rows."
-		if survivors {
-			left = "The replicas that are left may lack the last writes; keep their state directories."
-		}
-		r.add(ShardsLost, "", "if the state directories still exist, mount them and restart the daemons; otherwise `ashlar recover`",
-			"%s (%s) lost the data of too many replicas, on %s. %s Requests for their keys get 503, and unreferenced data is not freed.",
-			plural(len(lost), "metadata shard"), list(lost), list(slices.Compact(hosts)), left)
+		next = append(next, "see "+ShardsLost)
+		r.lostShards(lost, hosts, survivors)
 	}
 	r.add(ShardsUnavailable, "", strings.Join(next, "; "),
 		"%s without a majority: their keys are neither read nor written.", plural(r.st.Worst.withoutMajority(), "metadata shard"))
@@ -98,15 +93,37 @@ func (r *raiser) unavailableShards() {
 // withoutMajority counts the shards that serve nothing.
 func (w Worst) withoutMajority() int { return w.NoMajority - w.ShardsDamaged }
 
-// damagedStores raises the shards whose only replica is in a damaged metadata store. Hosts has the host of each.
-func (r *raiser) damagedStores(hosts []string, effect string) {
-	n := len(hosts)
-	if n == 0 {
-		return
+// lostShards raises the shards that are beyond repair. Hosts are those of their lost replicas.
+func (r *raiser) lostShards(shards []string, hosts []ashlar.HostID, survivors bool) {
+	cause, next := "", "if the state directories still exist, mount them and restart the daemons; otherwise `ashlar recover`"
+	damaged := r.withDamagedStore(hosts)
+	if len(damaged) > 0 {
+		cause = "The metadata store on " + r.hostList(damaged) + " is damaged, and a restart does not repair it. "
 	}
-	slices.Sort(hosts)
-	r.add(ShardsLost, "", "`ashlar recover` brings the rows back from the data disks",
-		"The metadata store on %s is damaged, and has the only replica of %s. %s", list(slices.Compact(hosts)), plural(n, "metadata shard"), effect)
+	if len(damaged) == len(hosts) {
+		next = "`ashlar recover` brings the rows back"
+	}
+	left := "No replica has the rows."
+	if survivors {
+		left = "The replicas that are left may lack the last writes; keep their state directories."
+	}
+	r.add(ShardsLost, "", next, "%s%s (%s) lost the data of too many replicas, on %s. %s Requests for their keys get 503, and unreferenced data is not freed.",
+		cause, plural(len(shards), "metadata shard"), list(shards), r.hostList(hosts), left)
+}
+
+// withDamagedStore returns those of the hosts that report damage of their metadata store.
+func (r *raiser) withDamagedStore(hosts []ashlar.HostID) []ashlar.HostID {
+	return slices.DeleteFunc(slices.Clone(hosts), func(h ashlar.HostID) bool { return !slices.Contains(r.f.DamagedStores, h) })
+}
+
+// hostList names each of the hosts once.
+func (r *raiser) hostList(hosts []ashlar.HostID) string {
+	var names []string
+	for _, h := range hosts {
+		names = append(names, r.hostName(h))
+	}
+	slices.Sort(names)
+	return list(slices.Compact(names))
 }
 
 // mayHaveAbandonedJournal reports whether the shard was added after a restore whose time is unknown. If the disks have
@@ -133,7 +150,8 @@ func (r *raiser) rolledBackShards(shards, undecided []string) {
 
 // replicas raises the health codes of the replicas of metadata shards.
 func (r *raiser) replicas() {
-	lost, moving, few, wanted := 0, 0, 0, replicasWanted(r.m)
+	moving, few, wanted := 0, 0, replicasWanted(r.m)
+	var lost []ashlar.HostID
 	var lagging []string // the host of each
 	for i := range r.m.Shards {
 		sh := &r.m.Shards[i]
@@ -143,15 +161,25 @@ func (r *raiser) replicas() {
 		moving += one(sh.Changing())
 		few += one(replicasOf(sh) < wanted)
 		for _, rep := range sh.Replicas {
-			lost += one(r.f.Replicas[rep.ID] == ReplicaLost)
+			if r.f.Replicas[rep.ID] == ReplicaLost {
+				lost = append(lost, rep.Host)
+			}
 			if h := r.m.Host(rep.Host); r.f.Replicas[rep.ID] == ReplicaLags && h != nil && h.State == topology.HostUp {
 				lagging = append(lagging, h.Name)
 			}
 		}
 	}
-	if lost > 0 {
-		r.add(ReplicasLost, "", "ashlar shard list", "%s of metadata shards lost their data and do not vote; they are replaced automatically.",
-			plural(lost, "replica"))
+	provideHost := "bring a host back or add one"
+	if damaged := r.withDamagedStore(lost); len(damaged) > 0 {
+		provideHost = "the metadata store on " + r.hostList(damaged) + " is damaged: systemctl restart ashlar-daemon there, and it begins with an empty one"
+	}
+	if len(lost) > 0 {
+		when, next := "", "ashlar shard list"
+		if r.f.NoSeat > 0 {
+			when, next = " once a host can hold them", provideHost
+		}
+		r.add(ReplicasLost, "", next, "%s of metadata shards lost their data and do not vote; they are replaced automatically%s.",
+			plural(len(lost), "replica"), when)
 	}
 	if n := len(lagging); n > 0 {
 		slices.Sort(lagging)
@@ -167,7 +195,7 @@ func (r *raiser) replicas() {
 		r.add(ReplicasTooFew, "", next, "%s fewer than the %d replicas that the hosts allow. %s", agreeing(few, "metadata shard", "has", "have"), wanted, outlook)
 	}
 	if n := r.f.NoSeat; n > 0 {
-		r.add(ReplicasNoHost, "", "bring a host back or add one",
+		r.add(ReplicasNoHost, "", provideHost,
 			"%s a replica, and there is no host that could hold it: each replica needs a host of its own.", agreeing(n, "metadata shard", "misses", "miss"))
 	}
 	if moving > 0 {

@@ -97,9 +97,12 @@ func TestDamagedStoreBesideOtherShards(t *testing.T) {
 		{[]ashlar.HostID{serves, stopped, intact}, 2, []string{
 			"nothing more: 1 of 3 metadata shards without a majority, 1 of 3 metadata shards in a damaged store\n",
 			"accepted for keys of 2 of 3 metadata shards only, and unreliable: 1 of 3", "SHARDS_UNAVAILABLE  1 metadata shard without",
-			"of 1 metadata shard. Requests that need", "of 1 metadata shard. Requests for their keys get 503",
+			"of 1 metadata shard. Requests that need", "does not repair it. 1 metadata shard (1) lost the data", "Next:  `ashlar recover` brings",
 		}},
-		{[]ashlar.HostID{stopped, wiped}, 2, []string{"rejected: no metadata shard is available", "is damaged", "1 metadata shard (1) lost the data"}},
+		{[]ashlar.HostID{stopped, wiped}, 2, []string{
+			"rejected: no metadata shard is available", "The metadata store on b2 is damaged",
+			"2 metadata shards (0, 1) lost the data of too many replicas, on b2, b3", "Next:  if the state directories still exist",
+		}},
 	} {
 		m, f := withShard(t)
 		m.Shards, f.Replicas, f.Held = nil, replicaStates{}, map[ashlar.ShardID]Journal{}

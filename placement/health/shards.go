@@ -180,7 +180,7 @@ func Shards(m *topology.Map, f Facts) []Shard {
 			line.Replicas = append(line.Replicas, Replica{ID: r.ID, Host: h.Name, Zone: h.Zone, Rack: h.Rack, State: state})
 		}
 		s := standingOf(m, f, i)
-		line.StoreDamaged = s.damaged && len(line.Replicas) == 1
+		line.StoreDamaged = s.damaged && s.voters == 1
 		switch {
 		case s.spare() < 0 && f.ForgotOnlyReplicas: // it serves with replicas that the list lacks
 			line.State = "degraded"
@@ -204,9 +204,12 @@ func RenderShards(out io.Writer, shards []Shard) error {
 	fmt.Fprintln(w, "SHARD\tSTATE\tLEADER\tREPLICAS")
 	for _, s := range shards {
 		if s.StoreDamaged {
-			only := s.Replicas[0]
-			only.State = "damaged"
-			s.State, s.Leader, s.Replicas = "damaged", only.Host, []Replica{only}
+			s.State, s.Replicas = "damaged", slices.Clone(s.Replicas)
+			for i, r := range s.Replicas {
+				if r.State == ReplicaLost { // any other is being added
+					s.Leader, s.Replicas[i].State = r.Host, "damaged"
+				}
+			}
 		}
 		leader := s.Leader
 		if leader == "" {

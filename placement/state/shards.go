@@ -623,7 +623,7 @@ func (s *Machine) shardFacts(f *health.Facts) {
 		}
 		for at, r := range sh.Replicas {
 			switch {
-			case j.State == health.JournalStoreDamaged, s.lost(r) && (r.ID != sh.Joining || !s.pending(i, r.ID)):
+			case j.State == health.JournalStoreDamaged && !s.pending(i, r.ID), s.lost(r) && (r.ID != sh.Joining || !s.pending(i, r.ID)):
 				f.Replicas[r.ID] = health.ReplicaLost
 			case s.pending(i, r.ID) || r.ID == sh.Joining && !s.led(s.ticked, i):
 				f.Replicas[r.ID] = health.ReplicaJoins

@@ -6,11 +6,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/placement/topology"
 )
 
 // A damaged store.
@@ -21,7 +23,7 @@ import (
 // It marks the old replicas there as lost, so that they do not start again without their state.
 //
 // A store that holds the only replicas of its shards is kept in use instead. Rows that cannot be read are
-// errors, until a recovery has the store put aside.
+// errors, until a recovery has the store put aside, or a newer map shows that a shard has another replica.
 
 // These files tell the next start of the damage: the store is to be put aside, or stays in use.
 const (
@@ -39,43 +41,55 @@ func (h *Host) files() vfs.FS {
 	return vfs.Default
 }
 
-// ours returns the replicas that the map gave this host when it started. Alone says that each is the only
-// replica of its shard.
+// ours returns the replicas that the newest map gives this host. Alone says that each is the only replica of its
+// shard. One that is being added does not count, because a damaged store sends it no snapshot.
 func (h *Host) ours() (ids []ashlar.ReplicaID, alone bool) {
-	if h.cfg.Map == nil {
-		return nil, false
-	}
 	alone = true
-	for _, shard := range h.cfg.Map.Shards {
+	for _, shard := range h.newest.Load().Shards {
 		all := shard.All()
 		for _, r := range all {
 			if r.Host == h.cfg.Host {
 				ids = append(ids, r.ID)
-				alone = alone && len(all) == 1
+				other := func(o topology.Replica) bool { return o != r && o.ID != shard.Joining }
+				alone = alone && !slices.ContainsFunc(all, other)
 			}
 		}
 	}
 	return ids, alone && len(ids) > 0
 }
 
+var errDamaged = errors.New("a damaged file in the metadata store")
+
 // damaged is called by Pebble, from any goroutine, while the store is open.
 func (h *Host) damaged(info pebble.DataCorruptionInfo) {
-	_, alone := h.ours()
-	mark := damagedMark
-	if alone {
-		mark = inUseMark
-	}
-	if !h.hasDamage.Swap(true) || !alone {
-		if err := h.mark(mark); err != nil {
-			h.log.Warn("the damage cannot be noted for the next start", "code", "meta-store-damaged", "error", err)
-		}
-	}
-	if alone {
-		h.log.Error("a file of the metadata store is damaged, and its rows cannot be read; `ashlar recover` brings them back from the data disks",
-			"code", "meta-store-damaged", "file", info.Path, "error", info.Details)
+	known := h.hasDamage.Swap(true) // before the map is read: a concurrent Update does the two in the other order
+	if h.stopIfReplaceable(fmt.Errorf("%w: %s: %w", errDamaged, info.Path, info.Details)) {
 		return
 	}
-	h.fail(fmt.Errorf("a damaged file in the metadata store: %s: %w", info.Path, info.Details))
+	if !known {
+		h.noteDamage(inUseMark)
+	}
+	h.log.Error("a file of the metadata store is damaged, and its rows cannot be read; `ashlar recover` brings them back from the data disks",
+		"code", "meta-store-damaged", "file", info.Path, "error", info.Details)
+}
+
+// stopIfReplaceable stops a damaged store unless it has the only replicas of its shards. It reports whether it did.
+func (h *Host) stopIfReplaceable(cause error) bool {
+	if !h.Damaged() {
+		return false
+	}
+	if _, alone := h.ours(); alone {
+		return false
+	}
+	h.noteDamage(damagedMark)
+	h.fail(cause)
+	return true
+}
+
+func (h *Host) noteDamage(mark string) {
+	if err := h.mark(mark); err != nil {
+		h.log.Warn("the damage cannot be noted for the next start", "code", "meta-store-damaged", "error", err)
+	}
 }
 
 func (h *Host) mark(name string) error {
@@ -119,6 +133,9 @@ func (h *Host) openStore() (*core, error) {
 	if !h.marked(damagedMark) {
 		h.hasDamage.Store(h.marked(inUseMark))
 		core, err := h.openOnce()
+		if h.cfg.Map != nil && h.failed.Load() == nil {
+			h.stopIfReplaceable(errDamaged) // its shards may have gained replicas since it was marked as in use
+		}
 		// Without a journal, nothing could take the place of the only replicas.
 		if _, alone := h.ours(); alone && h.cfg.Journal == nil || h.failed.Load() == nil && !isDamage(err) {
 			return core, err

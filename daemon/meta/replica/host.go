@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -119,11 +120,9 @@ type Host struct {
 	shards atomic.Pointer[map[ashlar.ShardID]*replica]
 	byID   atomic.Pointer[map[ashlar.ReplicaID]*replica]
 
-	// restore is that of the newest map: while it is importing, only the import may
+	// newest is the newest map, or an empty one. While its restore is importing, only the import may
 	// write and read.
-	restore atomic.Pointer[topology.Restore]
-	// generation is that of the newest map.
-	generation atomic.Uint64
+	newest atomic.Pointer[topology.Map]
 
 	update struct {
 		sync.Mutex
@@ -187,7 +186,7 @@ func Open(cfg Config) (*Host, error) {
 	h.update.kept, h.retirements = map[ashlar.ReplicaID]*replica{}, make(chan struct{}, 1)
 	h.shards.Store(&map[ashlar.ShardID]*replica{})
 	h.byID.Store(&map[ashlar.ReplicaID]*replica{})
-	h.restore.Store(&topology.Restore{})
+	h.newest.Store(cmp.Or(cfg.Map, &topology.Map{})) // first: opening the store may already find damage
 	core, err := h.openStore()
 	if err != nil {
 		return nil, ashlar.E(op, cfg.Dir, ashlar.KindOf(err), err)
@@ -332,10 +331,10 @@ func (h *Host) Update(m *topology.Map) {
 			shards[shard] = r
 		}
 	}
-	h.generation.Store(m.Generation)
-	h.restore.Store(&m.Restore) // before anybody can call the replicas that the map brings
+	h.newest.Store(m) // before anybody can call the replicas that the map brings
 	h.byID.Store(&byID)
 	h.shards.Store(&shards)
+	h.stopIfReplaceable(errDamaged)
 	h.events.put(0, event{kind: eventMap, tm: m})
 }
 
@@ -426,10 +425,10 @@ func (h *Host) leading(ctx context.Context, opts meta.Options, op string, shard 
 // import that came too late off those that serve.
 func (h *Host) mayCall(opts meta.Options, op string, r *replica) error {
 	unavailable := func(why string) error { return ashlar.E(op, r.String(), ashlar.Unavailable, errors.New(why)) }
-	if opts.Generation != nil && *opts.Generation < h.generation.Load() {
+	if opts.Generation != nil && *opts.Generation < h.newest.Load().Generation {
 		return unavailable("metadata was recovered since the request began")
 	}
-	run, now := opts.Import, h.restore.Load()
+	run, now := opts.Import, &h.newest.Load().Restore
 	switch own := *r.importing.Load(); {
 	case !own.IsZero() && run == own:
 		return nil

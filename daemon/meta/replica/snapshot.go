@@ -45,8 +45,9 @@ type receiver struct {
 func (c *core) startSnapshot(r *replica, m *raftpb.Message) {
 	rc, to := &r.core, m.GetTo()
 	host := rc.peers[ashlar.ReplicaID(to)]
-	// The receiver ignores a snapshot whose configuration does not name it yet.
-	if host == 0 || !c.mayOverwrite(r, m) || r.machine.applied.Load() < r.conf.Load().index || !c.h.takeSnapshotSend() {
+	// The receiver ignores a snapshot whose configuration does not name it yet. A damaged store sends
+	// none: each try would read up to the damage again.
+	if host == 0 || c.h.Damaged() || !c.mayOverwrite(r, m) || r.machine.applied.Load() < r.conf.Load().index || !c.h.takeSnapshotSend() {
 		// Not from within the handling of this very message.
 		c.h.events.put(0, event{kind: eventCall, call: func(c *core) { c.snapshotEnded(r, to, errors.New("busy")) }})
 		return

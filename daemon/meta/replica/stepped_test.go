@@ -193,7 +193,7 @@ func (h *steppedHost) open() (err error) {
 	h.cancel()
 	h.done.Wait()
 	h.ctx, h.cancel = context.WithCancel(context.Background())
-	h.cfg.Map, h.cfg.Tick = h.c.tm, time.Nanosecond // only the pause before a chunk is sent again uses it
+	h.cfg.Tick = time.Nanosecond // only the pause before a chunk is sent again uses it
 	h.Update(h.c.tm)
 	return nil
 }

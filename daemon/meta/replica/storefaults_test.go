@@ -386,6 +386,31 @@ func TestADamagedStoreWithoutReplicasIsPutAside(t *testing.T) {
 	}
 }
 
+func TestADamagedStoreIsInUseUntilItsShardHasAnotherVoter(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		d := &damagedStart{fs: vfs.NewMem(), journal: true}
+		d.mustOpen(t).stop()
+		d.finds = true
+		h := d.mustOpen(t)
+		two := []topology.Replica{replicaOf(1), replicaOf(2)}
+		h.Update(&topology.Map{Epoch: 1, Shards: []topology.Shard{{Replicas: two, Joining: two[1].ID}}})
+		if lost := h.Lost(); len(lost) > 0 {
+			t.Errorf("while a replica is being added, it has lost %v", lost)
+		}
+		if !restarts {
+			h.Update(&topology.Map{Epoch: 2, Shards: []topology.Shard{{Replicas: two}}})
+			if len(h.Lost()) != 1 || !h.marked(damagedMark) {
+				t.Error("it stays in use beside another voter")
+			}
+		}
+		h.stop()
+		d.peers = true
+		if h = d.mustOpen(t); h.Damaged() || len(h.Lost()) != 1 {
+			t.Errorf("restarts %t: the store is not put aside; lost %v", restarts, h.Lost())
+		}
+	}
+}
+
 func TestTheStoreOfAnOnlyReplicaIsPutAsideOnlyOnCommand(t *testing.T) {
 	for _, withJournal := range []bool{false, true} {
 		d := &damagedStart{fs: vfs.NewMem(), journal: withJournal}

@@ -139,7 +139,7 @@ func (c *core) beginTenure(r *replica, term, inherited uint64) {
 		return
 	}
 	t := &Tenure{h: c.h, r: r, term: term, inherited: inherited, changes: make(chan struct{}, 1), waiters: make(chan struct{}, 1)}
-	t.restored.Store(!c.h.restore.Load().Run.IsZero() && !r.machine.journal.advanced.Load())
+	t.restored.Store(!c.h.newest.Load().Restore.Run.IsZero() && !r.machine.journal.advanced.Load())
 	t.ctx, t.end = context.WithCancel(c.h.ctx)
 	r.tenure.Store(t)
 	c.h.cfg.Journal(t)

@@ -48,8 +48,8 @@ func (r *Run) examineAffected(ctx context.Context, wanted []ashlar.ShardID, down
 
 // alsoDiscarded returns the shards that were not examined, and have all their voters in damaged stores.
 func (f *Findings) alsoDiscarded() (ids []ashlar.ShardID) {
-	intact := func(v topology.Replica) bool { return !f.isDamaged(v.Host) }
 	for i, sh := range f.Map.Shards {
+		intact := func(v topology.Replica) bool { return v.ID != sh.Joining && !f.isDamaged(v.Host) }
 		if id := ashlar.ShardID(i); len(sh.Replicas) > 0 && !slices.ContainsFunc(sh.Replicas, intact) && f.shard(id) == nil {
 			ids = append(ids, id)
 		}

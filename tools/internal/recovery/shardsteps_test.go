@@ -44,13 +44,15 @@ func TestAHostThatTheMapLacksIsNamedAsUnavailable(t *testing.T) {
 func TestOnlyAShardWithAllItsReplicasInDamagedStoresIsAffected(t *testing.T) {
 	on := func(hosts ...ashlar.HostID) (sh topology.Shard) {
 		for _, host := range hosts {
-			sh.Replicas = append(sh.Replicas, topology.Replica{Host: host})
+			sh.Replicas = append(sh.Replicas, topology.Replica{ID: ashlar.ReplicaID(host), Host: host})
 		}
 		return sh
 	}
-	f := &Findings{Map: &topology.Map{Shards: []topology.Shard{on(1), on(), on(1, 3), on(1, 2), on(3)}},
+	growing := on(1, 3)
+	growing.Joining = 3
+	f := &Findings{Map: &topology.Map{Shards: []topology.Shard{on(1), on(), on(1, 3), on(1, 2), on(3), growing}},
 		Shards: []Shard{{Shard: 0}}, damaged: []topology.Host{{ID: 1}, {ID: 2}}}
-	if got := f.alsoDiscarded(); fmt.Sprint(got) != "[3]" {
+	if got := f.alsoDiscarded(); fmt.Sprint(got) != "[3 5]" {
 		t.Errorf("the shards %v are affected", got)
 	}
 }

@@ -3,6 +3,7 @@
 package simulation
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 	"ashlar/tools/internal/recovery"
 )
@@ -53,35 +55,40 @@ func TestDamagedStoreIsReplacedOnlyWithAllItsShards(t *testing.T) {
 	})
 }
 
-// damagedRun is one server whose metadata store cannot read a row.
+// damagedRun is a cluster whose first host cannot read a row from its metadata store.
 type damagedRun struct {
 	*journalRun
-	key []byte
+	key, value []byte
 }
 
-// damageARow writes rows that fill most of a table, and damages the middle of that.
+// damageARow writes rows until one is in a table, and damages it there. The daemon keeps running, and has not noticed.
 func damageARow(j *journalRun) *damagedRun {
-	const rows = 16
-	key := func(i int) []byte { return fmt.Append(nil, "T", i) }
-	random := rand.NewChaCha8([32]byte{})
-	for i := range rows {
-		value := make([]byte, 32*ashlar.KiB)
-		_, _ = random.Read(value) // it cannot fail
-		must(j.rows.Commit(j.ctx, 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: key(i), Value: value}}}))
-	}
-	h := j.hosts[0]
-	j.stop(h)
-	j.start(h) // opening a store writes its log into a table
-	time.Sleep(noticeMax)
-	j.stop(h)
-	name, size := largestTable(h.state)
-	rot{file: name, offset: size * 3 / 4}.replace(h.state, nil, rotten)
-	j.start(h)
-	time.Sleep(noticeMax)
 	d := &damagedRun{journalRun: j}
-	for i := range rows {
-		if d.read(key(i)) != nil {
-			d.key = key(i)
+	random := rand.NewChaCha8([32]byte{})
+	for i := range 16 {
+		key, value := fmt.Append(nil, "T", i), make([]byte, 32*ashlar.KiB)
+		_, _ = random.Read(value) // it cannot fail
+		must(j.rows.Commit(j.ctx, 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: key, Value: value}}}))
+		if i == 4 {
+			d.key, d.value = key, value
+		}
+	}
+	time.Sleep(time.Millisecond) // for the flush; a checkpoint of the journal would bring the row into the cache
+	state := j.hosts[0].state
+	dir := state.PathJoin(stateDir, "meta")
+	files, err := state.List(dir)
+	must(err)
+	for _, file := range files {
+		if !strings.HasSuffix(file, ".sst") {
+			continue
+		}
+		path := state.PathJoin(dir, file)
+		f, err := state.Open(path)
+		must(err)
+		table, err := io.ReadAll(f)
+		must(errors.Join(err, f.Close()))
+		if at := bytes.LastIndex(table, d.value[1000:1032]); at >= 0 { // the log's copy comes before the row
+			rot{file: path, offset: int64(at)}.replace(state, nil, rotten)
 		}
 	}
 	return d
@@ -92,6 +99,16 @@ func (d *damagedRun) read(key []byte) error {
 	defer cancel()
 	_, err := d.rows.Get(ctx, 0, key)
 	return err
+}
+
+// recover runs `ashlar recover` without consent to a loss.
+func (d *damagedRun) recover(dir string) {
+	ctx, cancel := context.WithTimeout(d.ctx, 5*time.Minute)
+	defer cancel()
+	run := &recovery.Run{Place: d.operator, Hosts: d.operatorsHosts, WorkDir: dir, StartHosts: func() error { return nil }, Out: io.Discard}
+	if _, err := run.Recover(ctx, nil); err != nil {
+		d.t.Errorf("the advised command: %v", err)
+	}
 }
 
 // fail commits a transaction that cannot be applied without the damaged row.
@@ -130,6 +147,17 @@ func (d *damagedRun) shown() string {
 	return text.String()
 }
 
+// says requires that all of the phrases are shown, or none.
+func (d *damagedRun) says(want bool, phrases ...string) {
+	d.t.Helper()
+	text := d.shown()
+	for _, phrase := range phrases {
+		if strings.Contains(text, phrase) != want {
+			d.t.Errorf("%q should appear: %t\n%s", phrase, want, text)
+		}
+	}
+}
+
 func TestStatusNamesADamagedStoreUntilItIsRecovered(t *testing.T) {
 	inUse := []string{"nothing more: 1 of 1 metadata shard in a damaged store\n", "New writes     unreliable: 1 of 1 metadata shard in a damaged store\n",
 		"Requests that need a damaged row fail", "0      damaged  a1      a1 (", ", damaged)"}
@@ -149,7 +177,7 @@ func TestStatusNamesADamagedStoreUntilItIsRecovered(t *testing.T) {
 			dir := t.TempDir()
 			runJournal(t, oneDisk, func(j *journalRun) {
 				d := damageARow(j)
-				if d.key == nil {
+				if d.read(d.key) == nil {
 					t.Error("no row is damaged")
 					return
 				}
@@ -160,31 +188,87 @@ func TestStatusNamesADamagedStoreUntilItIsRecovered(t *testing.T) {
 				if err := d.read([]byte("T0")); (err == nil) != test.serves {
 					t.Errorf("an intact row: %v", err)
 				}
-				text := d.shown()
-				t.Log("\n" + text)
-				says := func(want bool, phrases ...string) {
-					for _, phrase := range phrases {
-						if strings.Contains(text, phrase) != want {
-							t.Errorf("%q should appear: %t", phrase, want)
-						}
-					}
-				}
-				says(true, string(health.Unavailable), "SHARDS_LOST  The metadata store on a1 is damaged", "Next:  `ashlar recover` brings")
-				says(test.serves, inUse...)
-				says(!test.serves, stopped...)
+				d.says(true, string(health.Unavailable), "SHARDS_LOST  The metadata store on a1 is damaged", "Next:  `ashlar recover` brings")
+				d.says(test.serves, inUse...)
+				d.says(!test.serves, stopped...)
 
-				ctx, cancel := context.WithTimeout(j.ctx, 5*time.Minute)
-				defer cancel()
-				run := &recovery.Run{Place: j.operator, Hosts: j.operatorsHosts, WorkDir: dir, StartHosts: func() error { return nil }, Out: io.Discard}
-				if _, err := run.Recover(ctx, nil); err != nil {
-					t.Errorf("the advised command: %v", err)
-				}
+				d.recover(dir)
 				if err := d.read(d.key); err != nil {
 					t.Errorf("the damaged row after the recovery: %v", err)
 				}
-				text = d.shown()
-				says(false, "damaged", string(health.Unavailable))
+				d.says(false, "damaged", string(health.Unavailable))
 			})
 		})
+	}
+}
+
+func TestDamagedStoreOfAServerThatGrows(t *testing.T) {
+	integrationtest.Slow(t, "runs many clusters")
+	const never, before, during, after = "never", "before", "during", "after" // the growth
+	for _, hosts := range []int{2, 3, 4} {
+		for _, found := range []string{before, during, after} {
+			for _, restarts := range []string{never, before, after} { // the map of a first start has no shards
+				t.Run(fmt.Sprintf("hosts=%d,found=%s,restarts=%s", hosts, found, restarts), func(t *testing.T) {
+					dir := t.TempDir()
+					runJournal(t, oneDisk, func(j *journalRun) {
+						restartIf := func(when string) {
+							if restarts == when {
+								j.stop(j.hosts[0])
+								j.start(j.hosts[0])
+								time.Sleep(4 * noticeMax)
+							}
+						}
+						restartIf(before)
+						grow := func() {
+							for _, zone := range []string{"b", "c", "d"}[:hosts-1] {
+								j.addHost(zone, 1)
+							}
+							time.Sleep(4 * noticeMax)
+							restartIf(after)
+						}
+						if found == after {
+							grow()
+						}
+						d := damageARow(j)
+						if found != during {
+							_ = d.read(d.key) // another replica may respond
+							time.Sleep(4 * noticeMax)
+						}
+						if found != after {
+							grow()
+						}
+						switch {
+						case found != after:
+							d.says(true, "The metadata store on a1 is damaged, and has the only replica", "unreliable", "0      damaged  a1", "Next:  `ashlar recover` brings")
+							d.says(false, "lost)", "mount", health.ShardsUnavailable)
+							d.says(found == during, "joins)")
+							if err := d.read([]byte("T0")); err != nil {
+								t.Errorf("an intact row: %v", err)
+							}
+							d.recover(dir)
+						case hosts == 2:
+							d.says(true, "The metadata store on a1 is damaged", "keep their state directories", "Next:  `ashlar recover` brings")
+							d.says(false, "only replica", "mount")
+							d.recover(dir)
+						default:
+							d.says(false, "only replica", string(health.Unavailable))
+							if err := d.read(d.key); err != nil {
+								t.Errorf("the damaged row from another replica: %v", err)
+							}
+							if hosts == 3 { // no other host can take the replica
+								d.says(true, "once a host can hold them", "Next:  the metadata store on a1 is damaged: systemctl restart ashlar-daemon there")
+								d.restart()
+							}
+						}
+						time.Sleep(8 * noticeMax)
+						if row, err := j.rows.Get(j.ctx, 0, d.key); err != nil || !bytes.Equal(row.Value, d.value) {
+							t.Errorf("the damaged row is not back: %v", err)
+						}
+						d.says(true, "0      ok")
+						d.says(false, "id 1,", "damaged", "SHARDS_", "REPLICAS_")
+					})
+				})
+			}
+		}
 	}
 }
