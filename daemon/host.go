@@ -451,7 +451,7 @@ func reportShards(r *placement.Report, shards *replica.Host) {
 	}
 	r.Lost, r.Leaderless, r.Outdated = shards.Lost(), shards.Leaderless(), shards.Outdated()
 	r.ShardsHeld, r.ReplicasBelow = shards.ShardsHeld(), shards.ReplicasBelow()
-	r.StoreDamaged = shards.HadDamage()
+	r.StoreDamaged, r.StoreSetAside = shards.Damaged(), shards.SetAside()
 }
 
 // assemble puts the rooms together, from the disks upwards.

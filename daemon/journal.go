@@ -111,7 +111,7 @@ func (h *Host) reportJournals(shards []placement.Shard) {
 		all, damaged := w.Status(), h.metadata.Load().Damaged()
 		for i := range shards {
 			shards[i].Journal = all[shards[i].Shard]
-			if damaged {
+			if damaged && len(shards[i].Voters) == 1 {
 				shards[i].Journal = health.Journal{State: health.JournalStoreDamaged}
 			}
 		}

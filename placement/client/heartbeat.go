@@ -107,8 +107,10 @@ type Report struct {
 	KeepBefore time.Time
 	// Comparing says that the journal on one of its disks has yet to be compared with the metadata shards.
 	Comparing bool
-	// StoreDamaged says that its metadata store is damaged, or that a lost replica was set aside with one.
+	// StoreDamaged says that its metadata store is damaged.
 	StoreDamaged bool
+	// StoreSetAside says that a lost replica was set aside with an earlier, damaged store.
+	StoreSetAside bool
 }
 
 // Shard is the committed configuration of a metadata shard, as its leader knows it.
@@ -273,7 +275,7 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 	}
 	req.LaggingHosts = wire.Numbers[uint32](r.Lagging)
 	req.LostReplicas = wire.Numbers[uint64](r.Lost)
-	req.StoreDamaged = r.StoreDamaged
+	req.StoreDamaged, req.StoreSetAside = r.StoreDamaged, r.StoreSetAside
 	req.LeaderlessReplicas = wire.Numbers[uint64](r.Leaderless)
 	req.OutdatedReplicas = wire.Numbers[uint64](r.Outdated)
 	req.Full = full || slices.ContainsFunc(r.Disks, func(d Disk) bool { _, known := b.sent[d.ID]; return !known })

@@ -235,6 +235,8 @@ type raiser struct {
 	out   []Code
 	old   []Service // those that SERVICE_TOO_OLD names
 
+	toRecover []ashlar.HostID // those whose damaged metadata store SHARDS_LOST names
+
 	walked   *WalkedMap
 	linesMax int // for one code
 }

@@ -262,6 +262,8 @@ type Facts struct {
 	Held map[ashlar.ShardID]Journal
 	// DamagedStores are the online hosts that report damage of their metadata store, even if they lead nothing.
 	DamagedStores []ashlar.HostID
+	// SetAsideStores are the other online hosts that have set a lost replica aside with a damaged store.
+	SetAsideStores []ashlar.HostID
 	// NotVoting are the new replicas of changes under way. Replicas does not tell that of a lost one.
 	NotVoting map[ashlar.ReplicaID]bool
 	// Moves is what the leader saw of pieces on their way to other disks.

@@ -12,8 +12,9 @@ import (
 
 // unavailableShards raises the shards that serve nothing, with the remedy that fits the cause.
 func (r *raiser) unavailableShards() {
-	var lost, rolledBack, undecided, leaderless, offline, recovering, listing, comparing, damaged []string
-	var hosts []ashlar.HostID // of the lost replicas
+	var lost, rolledBack, undecided, leaderless, offline, recovering, listing, comparing []string
+	var damaged []ashlar.HostID // of each only replica in a damaged store
+	var hosts []ashlar.HostID   // of the lost replicas
 	var cause string
 	survivors := false
 	for i := range r.m.Shards {
@@ -22,7 +23,9 @@ func (r *raiser) unavailableShards() {
 		case !r.m.Shards[i].Import.IsZero() || r.m.Shards[i].Survivor != 0:
 			recovering = append(recovering, fmt.Sprint(i))
 		case s.damaged:
-			damaged = append(damaged, r.hostName(r.m.Shards[i].Replicas[0].Host))
+			all := r.m.Shards[i].All()
+			leader := slices.IndexFunc(all, func(rep topology.Replica) bool { return r.f.Replicas[rep.ID] == ReplicaLost })
+			damaged = append(damaged, all[max(leader, 0)].Host)
 		case s.beyondRepair():
 			lost, survivors = append(lost, fmt.Sprint(i)), survivors || s.lost < s.voters
 			for _, rep := range r.m.Shards[i].All() {
@@ -46,10 +49,10 @@ func (r *raiser) unavailableShards() {
 		}
 	}
 	if n := len(damaged); n > 0 {
-		slices.Sort(damaged)
+		r.toRecover = append(r.toRecover, damaged...)
 		r.add(ShardsLost, "", "`ashlar recover` brings the rows back from the data disks",
 			"The metadata store on %s is damaged, and has the only replica of %s. Requests that need a damaged row fail, and all writes can stop.",
-			list(slices.Compact(damaged)), plural(n, "metadata shard"))
+			r.hostList(damaged), plural(n, "metadata shard"))
 	}
 	if r.st.Worst.withoutMajority() == 0 {
 		return
@@ -96,7 +99,8 @@ func (w Worst) withoutMajority() int { return w.NoMajority - w.ShardsDamaged }
 // lostShards raises the shards that are beyond repair. Hosts are those of their lost replicas.
 func (r *raiser) lostShards(shards []string, hosts []ashlar.HostID, survivors bool) {
 	cause, next := "", "if the state directories still exist, mount them and restart the daemons; otherwise `ashlar recover`"
-	damaged := r.withDamagedStore(hosts)
+	damaged := among(hosts, slices.Concat(r.f.DamagedStores, r.f.SetAsideStores))
+	r.toRecover = append(r.toRecover, damaged...)
 	if len(damaged) > 0 {
 		cause = "The metadata store on " + r.hostList(damaged) + " is damaged, and a restart does not repair it. "
 	}
@@ -111,9 +115,17 @@ func (r *raiser) lostShards(shards []string, hosts []ashlar.HostID, survivors bo
 		cause, plural(len(shards), "metadata shard"), list(shards), r.hostList(hosts), left)
 }
 
-// withDamagedStore returns those of the hosts that report damage of their metadata store.
-func (r *raiser) withDamagedStore(hosts []ashlar.HostID) []ashlar.HostID {
-	return slices.DeleteFunc(slices.Clone(hosts), func(h ashlar.HostID) bool { return !slices.Contains(r.f.DamagedStores, h) })
+// among returns those of the hosts that are in the set.
+func among(hosts, set []ashlar.HostID) []ashlar.HostID {
+	return slices.DeleteFunc(slices.Clone(hosts), func(h ashlar.HostID) bool { return !slices.Contains(set, h) })
+}
+
+// replaceStores is the remedy for the damaged metadata stores of the hosts. A restart keeps one with an only voter.
+func (r *raiser) replaceStores(hosts ...ashlar.HostID) string {
+	if slices.ContainsFunc(hosts, r.m.MayHaveOnlyVoterOn) {
+		return "`ashlar recover` replaces the damaged metadata store on " + r.hostList(hosts)
+	}
+	return "systemctl restart ashlar-daemon on " + r.hostList(hosts) + ": it replaces the damaged metadata store with an empty one"
 }
 
 // hostList names each of the hosts once.
@@ -170,8 +182,14 @@ func (r *raiser) replicas() {
 		}
 	}
 	provideHost := "bring a host back or add one"
-	if damaged := r.withDamagedStore(lost); len(damaged) > 0 {
-		provideHost = "the metadata store on " + r.hostList(damaged) + " is damaged: systemctl restart ashlar-daemon there, and it begins with an empty one"
+	if damaged := among(lost, r.f.DamagedStores); len(damaged) > 0 {
+		provideHost = r.replaceStores(damaged...)
+	}
+	for _, h := range r.f.DamagedStores {
+		if !slices.Contains(r.toRecover, h) {
+			r.add(ReplicasLost, r.hostName(h), r.replaceStores(h),
+				"The metadata store on %s is damaged. The host cannot hold intact replicas until the store is replaced.", r.hostName(h))
+		}
 	}
 	if len(lost) > 0 {
 		when, next := "", "ashlar shard list"

@@ -24,6 +24,8 @@ const (
 	ReplicaDown   ReplicaState = "down"   // its host is down or out
 	// ReplicaOutdated lacks committed writes, and has no leader to get them from.
 	ReplicaOutdated ReplicaState = "outdated"
+	// ReplicaDamaged votes, but is in a damaged metadata store that another shard keeps in use.
+	ReplicaDamaged ReplicaState = "damaged"
 )
 
 // Shard is one metadata shard as `ashlar shard list` shows it. Fields are only
@@ -82,6 +84,8 @@ type standing struct {
 	leaderless     bool
 	// catchingUp voters lag just after one was added. They make a majority, but no failure tolerance.
 	catchingUp int
+	// fragile are those of current that are in a damaged metadata store. They give no failure tolerance either.
+	fragile int
 	// held is the zero value unless the shard is unavailable although it has a leader.
 	held Journal
 	// damaged: it counts as unavailable, but serves what it can read from a damaged metadata store.
@@ -106,6 +110,7 @@ func standingOf(m *topology.Map, f Facts, i int) (s standing) {
 		s.catchingUp += one(newVoter && state == ReplicaLags)
 		if !slices.Contains([]ReplicaState{ReplicaLost, ReplicaLags, ReplicaOutdated}, state) {
 			s.current = append(s.current, r)
+			s.fragile += one(slices.Contains(f.DamagedStores, r.Host))
 		}
 	}
 	return s
@@ -117,7 +122,7 @@ func (s standing) spare() int {
 		return -1
 	}
 	spare := len(s.current) - (s.voters/2 + 1)
-	return max(spare, min(spare+s.catchingUp, 0))
+	return max(spare-s.fragile, min(spare+s.catchingUp, 0))
 }
 
 // beyondRepair reports whether too few replicas have their data to elect a leader.
@@ -171,6 +176,8 @@ func Shards(m *topology.Map, f Facts) []Shard {
 				state = ReplicaDown
 			case k >= len(sh.Replicas):
 				state = ReplicaLeaves
+			case (state == "" || state == ReplicaLeads) && slices.Contains(f.DamagedStores, r.Host):
+				state = ReplicaDamaged
 			case state == "":
 				state = ReplicaVotes
 			}
@@ -186,7 +193,7 @@ func Shards(m *topology.Map, f Facts) []Shard {
 			line.State = "degraded"
 		case s.spare() < 0:
 			line.State = "unavailable"
-		case len(s.current) < s.voters:
+		case len(s.current)-s.fragile < s.voters:
 			line.State = "degraded"
 		case sh.Changing():
 			line.State = "changing"
@@ -207,7 +214,7 @@ func RenderShards(out io.Writer, shards []Shard) error {
 			s.State, s.Replicas = "damaged", slices.Clone(s.Replicas)
 			for i, r := range s.Replicas {
 				if r.State == ReplicaLost { // any other is being added
-					s.Leader, s.Replicas[i].State = r.Host, "damaged"
+					s.Leader, s.Replicas[i].State = r.Host, ReplicaDamaged
 				}
 			}
 		}

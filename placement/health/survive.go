@@ -171,7 +171,7 @@ func (c *census) shard(m *topology.Map, sh standing) {
 	c.writes = c.writes.Worst(s)
 	c.worst.NoMajority += one(left < 0)
 	c.worst.ShardsDamaged += one(sh.damaged)
-	c.worst.ShardsEdge += one(left == 0 && on.live < sh.voters)
+	c.worst.ShardsEdge += one(left == 0 && on.live-sh.fragile < sh.voters)
 }
 
 // holds reports whether a disk can be read and has what it should have.

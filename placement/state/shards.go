@@ -91,7 +91,7 @@ type shardHeard struct {
 func (s *Machine) hearShards(now time.Time, host ashlar.HostID, mem *heard, hb Heartbeat) {
 	mem.lost, mem.leaderless, mem.outdated = mem.lost[:0], hb.Leaderless, hb.Outdated
 	mem.shardsHeld, mem.replicasBelow = hb.ShardsHeld, hb.ReplicasBelow
-	mem.storeDamaged = hb.StoreDamaged
+	mem.storeDamaged, mem.storeSetAside = hb.StoreDamaged, hb.StoreSetAside
 	s.awaitComparison(now, mem)
 	s.keepForReplica(now, hb.KeepBefore)
 	for _, id := range hb.Lost {
@@ -587,8 +587,12 @@ func (s *Machine) shardFacts(f *health.Facts) {
 		if h.State == topology.HostUp && !s.takesReplicas(&h) {
 			f.ReplicasPaused = append(f.ReplicasPaused, h.Name)
 		}
-		if mem := s.heard[h.ID]; mem != nil && h.State == topology.HostUp && mem.storeDamaged {
+		switch mem := s.heard[h.ID]; {
+		case mem == nil || h.State != topology.HostUp:
+		case mem.storeDamaged:
 			f.DamagedStores = append(f.DamagedStores, h.ID)
+		case mem.storeSetAside:
+			f.SetAsideStores = append(f.SetAsideStores, h.ID)
 		}
 	}
 	for i := range s.Map().Shards {
@@ -610,10 +614,13 @@ func (s *Machine) shardFacts(f *health.Facts) {
 		if s.leaderless(s.ticked, i) {
 			f.Leaderless = append(f.Leaderless, ashlar.ShardID(i))
 		}
+		leadsDamaged := func(r topology.Replica) bool {
+			return j.State == health.JournalStoreDamaged && r.ID == s.shards[ashlar.ShardID(i)].Leader
+		}
 		for _, r := range sh.Leaving {
 			switch {
 			case !slices.Contains(s.shards[ashlar.ShardID(i)].Voters, r.ID):
-			case s.lost(r):
+			case leadsDamaged(r), s.lost(r):
 				f.Replicas[r.ID] = health.ReplicaLost
 			case s.lags(i, r.ID):
 				f.Replicas[r.ID] = health.ReplicaLags
@@ -623,7 +630,7 @@ func (s *Machine) shardFacts(f *health.Facts) {
 		}
 		for at, r := range sh.Replicas {
 			switch {
-			case j.State == health.JournalStoreDamaged && !s.pending(i, r.ID), s.lost(r) && (r.ID != sh.Joining || !s.pending(i, r.ID)):
+			case leadsDamaged(r), s.lost(r) && (r.ID != sh.Joining || !s.pending(i, r.ID)):
 				f.Replicas[r.ID] = health.ReplicaLost
 			case s.pending(i, r.ID) || r.ID == sh.Joining && !s.led(s.ticked, i):
 				f.Replicas[r.ID] = health.ReplicaJoins

@@ -154,8 +154,10 @@ type Heartbeat struct {
 	KeepBefore time.Time
 	// Comparing says that the journal on one of its disks has yet to be compared with the metadata shards.
 	Comparing bool
-	// StoreDamaged says that its metadata store is damaged, or that a lost replica was set aside with one.
+	// StoreDamaged says that its metadata store is damaged.
 	StoreDamaged bool
+	// StoreSetAside says that a lost replica was set aside with an earlier, damaged store.
+	StoreSetAside bool
 	// ShardsHeld is one more than the highest shard that the host has state of.
 	ShardsHeld int
 	// ReplicasBelow is one more than the highest id of a replica that it has state of. It is 0
@@ -290,6 +292,7 @@ type heard struct {
 	outdated       []ashlar.ReplicaID
 	leaderless     []ashlar.ReplicaID
 	storeDamaged   bool
+	storeSetAside  bool
 	shardsHeld     int
 	replicasBelow  ashlar.ReplicaID
 	moves          *health.Moves

@@ -222,6 +222,29 @@ func (s *Shard) All() []Replica {
 	return append(slices.Clone(s.Replicas), s.Leaving...)
 }
 
+// Voters returns how many replicas are known to vote, and the hosts that may have them. The hosts can be more:
+// while a replica is replaced, the map does not tell whether the old or the new one votes.
+func (s *Shard) Voters() (n int, hosts []ashlar.HostID) {
+	n, candidates := len(s.Replicas), s.All()
+	if s.Joining != 0 { // those that leave are earlier attempts to add it
+		n, candidates = n-1, s.Replicas
+	}
+	for _, r := range candidates {
+		if (s.Joining == 0 || r.ID != s.Joining) && !slices.Contains(hosts, r.Host) {
+			hosts = append(hosts, r.Host)
+		}
+	}
+	return n, hosts
+}
+
+// MayHaveOnlyVoterOn reports whether the only voter of any shard may be on the host.
+func (m *Map) MayHaveOnlyVoterOn(host ashlar.HostID) bool {
+	return slices.ContainsFunc(m.Shards, func(s Shard) bool {
+		n, hosts := s.Voters()
+		return n == 1 && slices.Contains(hosts, host)
+	})
+}
+
 // Changing reports whether a change of the list is not known to be done.
 func (s *Shard) Changing() bool { return len(s.Leaving) > 0 || s.Joining != 0 }
 

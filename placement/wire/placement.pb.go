@@ -568,8 +568,10 @@ type HeartbeatRequest struct {
 	RepairCheckEpoch uint64 `protobuf:"varint,73,opt,name=repair_check_epoch,json=repairCheckEpoch,proto3" json:"repair_check_epoch,omitempty"`
 	// The journal on one of its disks has yet to be compared with the metadata shards. False from versions 1 to 5.
 	Comparing bool `protobuf:"varint,74,opt,name=comparing,proto3" json:"comparing,omitempty"`
-	// Its metadata store is damaged, or a lost replica was set aside with one. False from versions 1 to 5.
-	StoreDamaged  bool `protobuf:"varint,75,opt,name=store_damaged,json=storeDamaged,proto3" json:"store_damaged,omitempty"`
+	// Its metadata store is damaged. False from versions 1 to 5.
+	StoreDamaged bool `protobuf:"varint,75,opt,name=store_damaged,json=storeDamaged,proto3" json:"store_damaged,omitempty"`
+	// A lost replica was set aside with an earlier, damaged store. False from versions 1 to 5.
+	StoreSetAside bool `protobuf:"varint,76,opt,name=store_set_aside,json=storeSetAside,proto3" json:"store_set_aside,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -880,6 +882,13 @@ func (x *HeartbeatRequest) GetComparing() bool {
 func (x *HeartbeatRequest) GetStoreDamaged() bool {
 	if x != nil {
 		return x.StoreDamaged
+	}
+	return false
+}
+
+func (x *HeartbeatRequest) GetStoreSetAside() bool {
+	if x != nil {
+		return x.StoreSetAside
 	}
 	return false
 }
@@ -7600,7 +7609,7 @@ const file_placement_proto_rawDesc = "" +
 	"\fservers_left\x18\x06 \x01(\rR\vserversLeft\x1af\n" +
 	"\x11CertificatesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12;\n" +
-	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\xd4\v\n" +
+	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\xfc\v\n" +
 	"\x10HeartbeatRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -7646,7 +7655,8 @@ const file_placement_proto_rawDesc = "" +
 	"\x16keep_before_unix_nanos\x18H \x01(\x03R\x13keepBeforeUnixNanos\x12,\n" +
 	"\x12repair_check_epoch\x18I \x01(\x04R\x10repairCheckEpoch\x12\x1c\n" +
 	"\tcomparing\x18J \x01(\bR\tcomparing\x12#\n" +
-	"\rstore_damaged\x18K \x01(\bR\fstoreDamaged\"\xeb\x03\n" +
+	"\rstore_damaged\x18K \x01(\bR\fstoreDamaged\x12&\n" +
+	"\x0fstore_set_aside\x18L \x01(\bR\rstoreSetAside\"\xeb\x03\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

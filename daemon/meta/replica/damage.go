@@ -6,13 +6,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
-	"ashlar/placement/topology"
 )
 
 // A damaged store.
@@ -22,8 +20,8 @@ import (
 // quorum creates successors on other hosts. The next start renames the directory and begins with an empty one.
 // It marks the old replicas there as lost, so that they do not start again without their state.
 //
-// A store that holds the only replicas of its shards is kept in use instead. Rows that cannot be read are
-// errors, until a recovery has the store put aside, or a newer map shows that a shard has another replica.
+// A store that holds the only voter of any shard is kept in use instead, with all its replicas. Rows that cannot be
+// read are errors, until a recovery has the store put aside, or a newer map shows another voter for every shard.
 
 // These files tell the next start of the damage: the store is to be put aside, or stays in use.
 const (
@@ -41,22 +39,21 @@ func (h *Host) files() vfs.FS {
 	return vfs.Default
 }
 
-// ours returns the replicas that the newest map gives this host. Alone says that each is the only replica of its
-// shard. One that is being added does not count, because a damaged store sends it no snapshot.
-func (h *Host) ours() (ids []ashlar.ReplicaID, alone bool) {
-	alone = true
+// ours returns the replicas that the newest map gives this host.
+func (h *Host) ours() (ids []ashlar.ReplicaID) {
 	for _, shard := range h.newest.Load().Shards {
-		all := shard.All()
-		for _, r := range all {
+		for _, r := range shard.All() {
 			if r.Host == h.cfg.Host {
 				ids = append(ids, r.ID)
-				other := func(o topology.Replica) bool { return o != r && o.ID != shard.Joining }
-				alone = alone && !slices.ContainsFunc(all, other)
 			}
 		}
 	}
-	return ids, alone && len(ids) > 0
+	return ids
 }
+
+// irreplaceable reports whether a shard may have its rows nowhere else. A replica that is being added does not
+// count, because a damaged store sends it no snapshot.
+func (h *Host) irreplaceable() bool { return h.newest.Load().MayHaveOnlyVoterOn(h.cfg.Host) }
 
 var errDamaged = errors.New("a damaged file in the metadata store")
 
@@ -73,12 +70,9 @@ func (h *Host) damaged(info pebble.DataCorruptionInfo) {
 		"code", "meta-store-damaged", "file", info.Path, "error", info.Details)
 }
 
-// stopIfReplaceable stops a damaged store unless it has the only replicas of its shards. It reports whether it did.
+// stopIfReplaceable stops a damaged store unless it has the only voter of a shard. It reports whether it did.
 func (h *Host) stopIfReplaceable(cause error) bool {
-	if !h.Damaged() {
-		return false
-	}
-	if _, alone := h.ours(); alone {
+	if !h.Damaged() || h.irreplaceable() {
 		return false
 	}
 	h.noteDamage(damagedMark)
@@ -109,14 +103,14 @@ func (h *Host) marked(name string) bool {
 // Damaged reports whether the open store is known to have a damaged file.
 func (h *Host) Damaged() bool { return h.hasDamage.Load() }
 
-// HadDamage reports whether the replicas here are in a damaged store, or one of them was set aside with it.
-func (h *Host) HadDamage() bool {
+// SetAside reports whether a replica that the map still names was set aside with a damaged store.
+func (h *Host) SetAside() bool {
 	for id := range *h.byID.Load() {
 		if h.gone[id] {
 			return true
 		}
 	}
-	return h.Damaged()
+	return false
 }
 
 // discard has the next start put a damaged store aside.
@@ -137,7 +131,7 @@ func (h *Host) openStore() (*core, error) {
 			h.stopIfReplaceable(errDamaged) // its shards may have gained replicas since it was marked as in use
 		}
 		// Without a journal, nothing could take the place of the only replicas.
-		if _, alone := h.ours(); alone && h.cfg.Journal == nil || h.failed.Load() == nil && !isDamage(err) {
+		if h.irreplaceable() && h.cfg.Journal == nil || h.failed.Load() == nil && !isDamage(err) {
 			return core, err
 		}
 		if err == nil {
@@ -164,10 +158,9 @@ func (h *Host) openStore() (*core, error) {
 	if err != nil {
 		return nil, err
 	}
-	ids, _ := h.ours()
 	batch := h.db.NewBatch()
 	defer batch.Close()
-	for _, id := range ids {
+	for _, id := range h.ours() {
 		if err := batch.Set(replicaKey(kindLost, id), nil, nil); err != nil {
 			return nil, err
 		}

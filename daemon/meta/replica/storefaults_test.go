@@ -411,6 +411,37 @@ func TestADamagedStoreIsInUseUntilItsShardHasAnotherVoter(t *testing.T) {
 	}
 }
 
+func TestADamagedStoreIsInUseWhileAnyShardMayNeedIt(t *testing.T) {
+	on := func(hosts ...ashlar.HostID) (all []topology.Replica) {
+		for _, host := range hosts {
+			all = append(all, topology.Replica{ID: 10 + ashlar.ReplicaID(host), Host: host})
+		}
+		return all
+	}
+	for name, test := range map[string]struct {
+		shard topology.Shard
+		inUse bool
+	}{
+		"the only voter":           {topology.Shard{Replicas: on(1)}, true},
+		"beside a new replica":     {topology.Shard{Replicas: on(1, 2), Joining: 12}, true},
+		"beside a second attempt":  {topology.Shard{Replicas: on(1, 2), Joining: 12, Leaving: on(3)}, true},
+		"beside a withdrawn one":   {topology.Shard{Replicas: on(1), Leaving: on(2)}, true},
+		"the only voter leaves":    {topology.Shard{Replicas: on(2), Leaving: on(1)}, true},
+		"one of two voters":        {topology.Shard{Replicas: on(1, 2)}, false},
+		"one of two voters leaves": {topology.Shard{Replicas: on(3, 2), Leaving: on(1)}, false},
+		"a new replica":            {topology.Shard{Replicas: on(2, 1), Joining: 11}, false},
+		"an earlier attempt":       {topology.Shard{Replicas: on(2, 3), Joining: 13, Leaving: on(1)}, false},
+	} {
+		d := &damagedStart{fs: vfs.NewMem(), journal: true, peers: true}
+		h := d.mustOpen(t)
+		h.Update(&topology.Map{Epoch: 1, Shards: []topology.Shard{h.cfg.Map.Shards[0], test.shard}})
+		h.damaged(pebble.DataCorruptionInfo{Details: errors.New("checksum mismatch")})
+		if (h.failed.Load() == nil) != test.inUse || h.marked(damagedMark) == test.inUse {
+			t.Errorf("%s: the store should stay in use: %t", name, test.inUse)
+		}
+	}
+}
+
 func TestTheStoreOfAnOnlyReplicaIsPutAsideOnlyOnCommand(t *testing.T) {
 	for _, withJournal := range []bool{false, true} {
 		d := &damagedStart{fs: vfs.NewMem(), journal: withJournal}

@@ -16,7 +16,7 @@ import (
 // restartMax bounds the wait for a daemon that starts again.
 const restartMax = 2 * time.Minute
 
-// examineAffected examines the shards that are down, and those that would lose all their replicas when a
+// examineAffected examines the shards that are down, and those that would lose their majority when a
 // damaged metadata store is set aside. Examining those can show further damaged stores, so it repeats.
 func (r *Run) examineAffected(ctx context.Context, wanted []ashlar.ShardID, down []health.Shard) (*Findings, []string, error) {
 	for {
@@ -30,27 +30,44 @@ func (r *Run) examineAffected(ctx context.Context, wanted []ashlar.ShardID, down
 		if len(down) == 0 && f.newerMap == nil {
 			return r.examineForgotten(ctx, f, plan)
 		}
-		more := f.alsoDiscarded()
+		if len(f.damaged) == 0 {
+			return f, plan, nil
+		}
+		all, err := r.Place.Shards(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		more := f.alsoDiscarded(all)
 		if len(more) == 0 {
 			return f, plan, nil
 		}
 		for _, id := range more {
 			if len(wanted) > 0 && !slices.Contains(wanted, id) {
-				return nil, nil, reject("a damaged metadata store has to be replaced, and shard %d has no replica elsewhere: run `ashlar recover` for all shards", id)
+				return nil, nil, reject("a damaged metadata store has to be replaced, and shard %d has no replica elsewhere, or too few for a majority: "+
+					"run `ashlar recover` for all shards", id)
 			}
 		}
-		if down, err = r.Place.Shards(ctx); err != nil {
-			return nil, nil, err
-		}
-		down = slices.DeleteFunc(down, func(sh health.Shard) bool { return f.shard(sh.Shard) == nil && !slices.Contains(more, sh.Shard) })
+		down = slices.DeleteFunc(all, func(sh health.Shard) bool { return f.shard(sh.Shard) == nil && !slices.Contains(more, sh.Shard) })
 	}
 }
 
-// alsoDiscarded returns the shards that were not examined, and have all their voters in damaged stores.
-func (f *Findings) alsoDiscarded() (ids []ashlar.ShardID) {
+// alsoDiscarded returns the shards that were not examined, and have all their voters in damaged stores, or serve
+// now and have no majority without those stores.
+func (f *Findings) alsoDiscarded(states []health.Shard) (ids []ashlar.ShardID) {
 	for i, sh := range f.Map.Shards {
-		intact := func(v topology.Replica) bool { return v.ID != sh.Joining && !f.isDamaged(v.Host) }
-		if id := ashlar.ShardID(i); len(sh.Replicas) > 0 && !slices.ContainsFunc(sh.Replicas, intact) && f.shard(id) == nil {
+		id := ashlar.ShardID(i)
+		voters, hosts := sh.Voters()
+		damaged, offline := 0, 0
+		for _, host := range hosts {
+			if f.isDamaged(host) {
+				damaged++
+			} else if h := f.Map.Host(host); h == nil || h.State != topology.HostUp {
+				offline++
+			}
+		}
+		serves := i < len(states) && states[i].State != "unavailable"
+		losesMajority := serves && voters-damaged-offline <= voters/2
+		if damaged > 0 && (damaged >= voters || losesMajority) && f.shard(id) == nil {
 			ids = append(ids, id)
 		}
 	}

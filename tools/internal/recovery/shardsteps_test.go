@@ -3,6 +3,7 @@ package recovery
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"ashlar/daemon/client"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
+	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -41,7 +43,7 @@ func TestAHostThatTheMapLacksIsNamedAsUnavailable(t *testing.T) {
 	}
 }
 
-func TestOnlyAShardWithAllItsReplicasInDamagedStoresIsAffected(t *testing.T) {
+func TestOnlyAShardThatNeedsTheDamagedStoresIsAffected(t *testing.T) {
 	on := func(hosts ...ashlar.HostID) (sh topology.Shard) {
 		for _, host := range hosts {
 			sh.Replicas = append(sh.Replicas, topology.Replica{ID: ashlar.ReplicaID(host), Host: host})
@@ -50,10 +52,19 @@ func TestOnlyAShardWithAllItsReplicasInDamagedStoresIsAffected(t *testing.T) {
 	}
 	growing := on(1, 3)
 	growing.Joining = 3
-	f := &Findings{Map: &topology.Map{Shards: []topology.Shard{on(1), on(), on(1, 3), on(1, 2), on(3), growing}},
-		Shards: []Shard{{Shard: 0}}, damaged: []topology.Host{{ID: 1}, {ID: 2}}}
-	if got := f.alsoDiscarded(); fmt.Sprint(got) != "[3 5]" {
-		t.Errorf("the shards %v are affected", got)
+	moving := on(4, 3)
+	moving.Leaving = on(1).Replicas
+	m := &topology.Map{Shards: []topology.Shard{on(1), on(), on(1, 3), on(1, 2), on(3), growing, on(1, 3, 4), on(1, 3, 5), moving, on(3, 5)}}
+	for id := range ashlar.HostID(5) {
+		m.Hosts = append(m.Hosts, topology.Host{ID: id + 1, State: topology.HostUp})
+	}
+	m.Hosts[4].State = topology.HostDown
+	f := &Findings{Map: m, Shards: []Shard{{Shard: 0}}, damaged: m.Hosts[:2]}
+	for state, want := range map[string]string{"unavailable": "[3 5]", "degraded": "[2 3 5 7 8]"} {
+		states := slices.Repeat([]health.Shard{{State: state}}, len(m.Shards))
+		if got := f.alsoDiscarded(states); fmt.Sprint(got) != want {
+			t.Errorf("of the %s shards, %v are affected", state, got)
+		}
 	}
 }
 

@@ -9,7 +9,9 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -58,17 +60,18 @@ func TestDamagedStoreIsReplacedOnlyWithAllItsShards(t *testing.T) {
 // damagedRun is a cluster whose first host cannot read a row from its metadata store.
 type damagedRun struct {
 	*journalRun
+	shard      ashlar.ShardID
 	key, value []byte
 }
 
 // damageARow writes rows until one is in a table, and damages it there. The daemon keeps running, and has not noticed.
-func damageARow(j *journalRun) *damagedRun {
-	d := &damagedRun{journalRun: j}
+func damageARow(j *journalRun, shard ashlar.ShardID) *damagedRun {
+	d := &damagedRun{journalRun: j, shard: shard}
 	random := rand.NewChaCha8([32]byte{})
 	for i := range 16 {
 		key, value := fmt.Append(nil, "T", i), make([]byte, 32*ashlar.KiB)
 		_, _ = random.Read(value) // it cannot fail
-		must(j.rows.Commit(j.ctx, 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: key, Value: value}}}))
+		must(j.rows.Commit(j.ctx, shard, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: key, Value: value}}}))
 		if i == 4 {
 			d.key, d.value = key, value
 		}
@@ -97,18 +100,23 @@ func damageARow(j *journalRun) *damagedRun {
 func (d *damagedRun) read(key []byte) error {
 	ctx, cancel := context.WithTimeout(d.ctx, requestTimeout)
 	defer cancel()
-	_, err := d.rows.Get(ctx, 0, key)
+	_, err := d.rows.Get(ctx, d.shard, key)
 	return err
 }
 
 // recover runs `ashlar recover` without consent to a loss.
 func (d *damagedRun) recover(dir string) {
+	if err := d.recoverShards(dir, nil); err != nil {
+		d.t.Errorf("the advised command: %v", err)
+	}
+}
+
+func (d *damagedRun) recoverShards(dir string, shards []ashlar.ShardID) error {
 	ctx, cancel := context.WithTimeout(d.ctx, 5*time.Minute)
 	defer cancel()
 	run := &recovery.Run{Place: d.operator, Hosts: d.operatorsHosts, WorkDir: dir, StartHosts: func() error { return nil }, Out: io.Discard}
-	if _, err := run.Recover(ctx, nil); err != nil {
-		d.t.Errorf("the advised command: %v", err)
-	}
+	_, err := run.Recover(ctx, shards)
+	return err
 }
 
 // fail commits a transaction that cannot be applied without the damaged row.
@@ -116,7 +124,7 @@ func (d *damagedRun) fail() {
 	ctx, cancel := context.WithTimeout(d.ctx, requestTimeout)
 	defer cancel()
 	txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Conds: []meta.Cond{{Key: d.key, Kind: meta.CondAbsent}}, Deletes: [][]byte{d.key}}
-	if d.rows.Commit(ctx, 0, txn) == nil {
+	if d.rows.Commit(ctx, d.shard, txn) == nil {
 		d.t.Error("the damaged row counts as absent")
 	}
 }
@@ -159,6 +167,7 @@ func (d *damagedRun) says(want bool, phrases ...string) {
 }
 
 func TestStatusNamesADamagedStoreUntilItIsRecovered(t *testing.T) {
+	integrationtest.Slow(t, "takes over a second")
 	inUse := []string{"nothing more: 1 of 1 metadata shard in a damaged store\n", "New writes     unreliable: 1 of 1 metadata shard in a damaged store\n",
 		"Requests that need a damaged row fail", "0      damaged  a1      a1 (", ", damaged)"}
 	stopped := []string{"nothing more: 1 of 1 metadata shard without a majority\n", "New writes     rejected: no metadata shard is available\n",
@@ -176,7 +185,7 @@ func TestStatusNamesADamagedStoreUntilItIsRecovered(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			runJournal(t, oneDisk, func(j *journalRun) {
-				d := damageARow(j)
+				d := damageARow(j, 0)
 				if d.read(d.key) == nil {
 					t.Error("no row is damaged")
 					return
@@ -203,7 +212,7 @@ func TestStatusNamesADamagedStoreUntilItIsRecovered(t *testing.T) {
 }
 
 func TestDamagedStoreOfAServerThatGrows(t *testing.T) {
-	integrationtest.Slow(t, "runs many clusters")
+	integrationtest.Slow(t, "takes over a second")
 	const never, before, during, after = "never", "before", "during", "after" // the growth
 	for _, hosts := range []int{2, 3, 4} {
 		for _, found := range []string{before, during, after} {
@@ -229,7 +238,7 @@ func TestDamagedStoreOfAServerThatGrows(t *testing.T) {
 						if found == after {
 							grow()
 						}
-						d := damageARow(j)
+						d := damageARow(j, 0)
 						if found != during {
 							_ = d.read(d.key) // another replica may respond
 							time.Sleep(4 * noticeMax)
@@ -256,9 +265,14 @@ func TestDamagedStoreOfAServerThatGrows(t *testing.T) {
 								t.Errorf("the damaged row from another replica: %v", err)
 							}
 							if hosts == 3 { // no other host can take the replica
-								d.says(true, "once a host can hold them", "Next:  the metadata store on a1 is damaged: systemctl restart ashlar-daemon there")
-								d.restart()
+								d.says(true, "once a host can hold them")
+							} else {
+								time.Sleep(8 * noticeMax)
+								d.says(true, "0      ok", string(health.Degraded))
+								d.says(false, "id 1,")
 							}
+							d.says(true, "REPLICAS_LOST  The metadata store on a1 is damaged", "Next:  systemctl restart ashlar-daemon on a1:")
+							d.restart()
 						}
 						time.Sleep(8 * noticeMax)
 						if row, err := j.rows.Get(j.ctx, 0, d.key); err != nil || !bytes.Equal(row.Value, d.value) {
@@ -270,5 +284,137 @@ func TestDamagedStoreOfAServerThatGrows(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+// hasGrown reports whether the map shows more than one voter for the shard.
+func hasGrown(j *journalRun, shard ashlar.ShardID) bool {
+	voters, _ := j.operator.Map().Shards[shard].Voters()
+	return voters > 1
+}
+
+// writeUntilFailure writes rows for up to ten seconds, and returns the keys that were acknowledged.
+func (j *journalRun) writeUntilFailure(shard ashlar.ShardID) (keys [][]byte) {
+	ctx, cancel := context.WithTimeout(j.ctx, 10*time.Second)
+	defer cancel()
+	for {
+		key := fmt.Append(nil, "T-", len(keys))
+		if j.rows.Commit(ctx, shard, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: key}}}) != nil {
+			return keys
+		}
+		keys = append(keys, key)
+		time.Sleep(200 * time.Millisecond)
+	}
+}
+
+// staysInUse requires that the damaged store still serves, and that the status is true for each shard.
+func (d *damagedRun) staysInUse(when string) {
+	d.t.Helper()
+	if err := d.read([]byte("T0")); err != nil {
+		d.t.Errorf("%s, an intact row of an only replica: %v", when, err)
+	}
+	shards, err := d.operator.Shards(d.ctx)
+	must(err)
+	alone := 0
+	for _, sh := range shards {
+		state, onFirst := "degraded", health.ReplicaDamaged
+		if !hasGrown(d.journalRun, sh.Shard) {
+			state, onFirst = "unavailable", health.ReplicaLost
+			alone++
+		}
+		wrong := func(r health.Replica) bool {
+			if r.Host == d.hosts[0].name {
+				return r.State != onFirst
+			}
+			return r.State == health.ReplicaLost || r.State == health.ReplicaDamaged
+		}
+		here := slices.ContainsFunc(sh.Replicas, func(r health.Replica) bool { return r.Host == d.hosts[0].name })
+		if here && sh.State != state || sh.StoreDamaged != (state == "unavailable") || slices.ContainsFunc(sh.Replicas, wrong) {
+			d.t.Errorf("%s: %+v", when, sh)
+		}
+	}
+	d.says(true, fmt.Sprintf("SHARDS_LOST  The metadata store on a1 is damaged, and has the only replica of %d ", alone), "Next:  `ashlar recover` brings")
+	d.says(false, health.ShardsUnavailable, "restart ashlar-daemon", "mount")
+}
+
+// Shards gain replicas a few at a time. The damage is found when some have more voters and others have one.
+func TestDamagedStoreWhileOnlySomeShardsHaveGrown(t *testing.T) {
+	integrationtest.Slow(t, "takes over a second")
+	const shards = 16
+	for _, test := range []struct {
+		hosts    int
+		restarts bool
+	}{{2, true}, {3, false}} {
+		t.Run(fmt.Sprintf("hosts=%d,restarts=%t", test.hosts, test.restarts), func(t *testing.T) {
+			dir := t.TempDir()
+			runJournal(t, oneDisk, func(j *journalRun) {
+				_, err := j.operator.AddShards(j.ctx, shards)
+				must(err)
+				time.Sleep(noticeMax)
+				d := damageARow(j, shards-1)
+				for _, zone := range []string{"b", "c", "d"}[:test.hosts-1] {
+					j.addHost(zone, 1)
+				}
+				for end := time.Now().Add(noticeMax); !hasGrown(j, 0) && time.Now().Before(end); {
+					time.Sleep(time.Millisecond)
+				}
+				var acknowledged [shards][][]byte
+				var writers sync.WaitGroup
+				for shard := range ashlar.ShardID(shards) {
+					writers.Go(func() { acknowledged[shard] = j.writeUntilFailure(shard) })
+				}
+				writers.Wait()
+				time.Sleep(noticeMax)
+				if !hasGrown(j, 0) || hasGrown(j, d.shard) {
+					t.Errorf("the first shard should have another voter, and the last one none:\n%s", d.shown())
+					return
+				}
+				d.staysInUse("at first")
+				if test.restarts {
+					d.restart()
+					time.Sleep(noticeMax)
+					d.staysInUse("after a restart")
+				}
+				_, err = j.operator.AddShards(j.ctx, shards+1)
+				must(err)
+				time.Sleep(noticeMax)
+				d.staysInUse("with another shard")
+
+				var alone []ashlar.ShardID
+				for shard := range ashlar.ShardID(shards) {
+					if !hasGrown(j, shard) {
+						alone = append(alone, shard)
+					}
+				}
+				incomplete := [][]ashlar.ShardID{alone[1:]}
+				if test.hosts == 2 { // the other shards would lose their majority
+					incomplete = append(incomplete, alone)
+				}
+				for _, named := range incomplete {
+					var rejection recovery.Refusal
+					if err := d.recoverShards(dir, named); !errors.As(err, &rejection) || !strings.Contains(string(rejection), "no replica elsewhere") {
+						t.Errorf("recovery of only the shards %v: %v", named, err)
+					}
+				}
+				d.staysInUse("after a rejected recovery")
+
+				d.recover(dir)
+				time.Sleep(2 * noticeMax)
+				if row, err := j.rows.Get(j.ctx, d.shard, d.key); err != nil || !bytes.Equal(row.Value, d.value) {
+					t.Errorf("the damaged row is not back: %v", err)
+				}
+				for shard, keys := range acknowledged {
+					if len(keys) == 0 {
+						t.Errorf("shard %d has accepted no write", shard)
+					}
+					for _, key := range keys {
+						if _, err := j.rows.Get(j.ctx, ashlar.ShardID(shard), key); err != nil {
+							t.Errorf("shard %d lacks %s: %v", shard, key, err)
+						}
+					}
+				}
+				d.says(false, "damaged", "SHARDS_", "REPLICAS_")
+			})
+		})
 	}
 }

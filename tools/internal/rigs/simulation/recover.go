@@ -170,6 +170,8 @@ func (w *world) operate() {
 	w.removeDead()
 	if w.raised(health.ReplicasLost) && w.raised(health.ReplicasNoHost) {
 		w.restartDamaged()
+	} else {
+		w.restartAsAdvised()
 	}
 	if w.raised(health.DiskLostData) && w.status.Verdict == health.Healthy {
 		w.reopenSetBack()

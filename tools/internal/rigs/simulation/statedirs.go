@@ -109,6 +109,19 @@ func (w *world) restartDamaged() {
 	}
 }
 
+// restartAsAdvised restarts the daemons that the status names for a damaged store, which may have no replica left.
+func (w *world) restartAsAdvised() {
+	for _, h := range w.hosts {
+		advises := func(c health.Code) bool {
+			return c.Code == health.ReplicasLost && c.Subject == h.name && strings.Contains(c.Next, "restart")
+		}
+		if slices.ContainsFunc(w.status.Codes, advises) {
+			w.stop(h)
+			w.start(h)
+		}
+	}
+}
+
 // endRot repairs the files, so that no damage is first met after the last fault.
 func (w *world) endRot() {
 	w.mu.Lock()
