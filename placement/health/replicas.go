@@ -13,10 +13,11 @@ import (
 // unavailableShards raises the shards that serve nothing, with the remedy that fits the cause.
 func (r *raiser) unavailableShards() {
 	var lost, rolledBack, undecided, leaderless, offline, recovering, listing, comparing []string
-	var damaged []ashlar.HostID // of each only replica in a damaged store
+	var damaged []ashlar.HostID // of each leader in a damaged store
 	var hosts []ashlar.HostID   // of the lost replicas
 	var cause string
 	survivors := false
+	role := "has the only replica of"
 	for i := range r.m.Shards {
 		switch s := standingOf(r.m, r.f, i); {
 		case s.spare() >= 0:
@@ -26,6 +27,9 @@ func (r *raiser) unavailableShards() {
 			all := r.m.Shards[i].All()
 			leader := slices.IndexFunc(all, func(rep topology.Replica) bool { return r.f.Replicas[rep.ID] == ReplicaLost })
 			damaged = append(damaged, all[max(leader, 0)].Host)
+			if s.voters > 1 { // version 5 keeps a damaged store in use although its shards have grown
+				role = "has the leading replica of"
+			}
 		case s.beyondRepair():
 			lost, survivors = append(lost, fmt.Sprint(i)), survivors || s.lost < s.voters
 			for _, rep := range r.m.Shards[i].All() {
@@ -51,8 +55,8 @@ func (r *raiser) unavailableShards() {
 	if n := len(damaged); n > 0 {
 		r.toRecover = append(r.toRecover, damaged...)
 		r.add(ShardsLost, "", "`ashlar recover` brings the rows back from the data disks",
-			"The metadata store on %s is damaged, and has the only replica of %s. Requests that need a damaged row fail, and all writes can stop.",
-			r.hostList(damaged), plural(n, "metadata shard"))
+			"The metadata store on %s is damaged, and %s %s. Requests that need a damaged row fail, and all writes can stop.",
+			r.hostList(damaged), role, plural(n, "metadata shard"))
 	}
 	if r.st.Worst.withoutMajority() == 0 {
 		return
@@ -167,7 +171,7 @@ func (r *raiser) replicas() {
 	var lagging []string // the host of each
 	for i := range r.m.Shards {
 		sh := &r.m.Shards[i]
-		if standingOf(r.m, r.f, i).beyondRepair() {
+		if s := standingOf(r.m, r.f, i); s.beyondRepair() || s.damaged {
 			continue // nothing replaces or adds a replica of it
 		}
 		moving += one(sh.Changing())

@@ -133,6 +133,36 @@ func TestDamagedStoreBesideOtherShards(t *testing.T) {
 	}
 }
 
+func TestAVoterInADamagedStoreGivesNoFailureTolerance(t *testing.T) {
+	m, f := withShard(t)
+	if st := Judge(m, f); st.Reads.Hosts == 0 || st.Worst.ShardsEdge != 0 {
+		t.Fatalf("at first: %+v, %+v", st.Reads, st.Worst)
+	}
+	f.DamagedStores = []ashlar.HostID{3}
+	st := Judge(m, f)
+	if st.Reads.Hosts != 0 || st.Worst.ShardsEdge != 1 || !strings.Contains(rendered(t, st), "systemctl restart ashlar-daemon on b3") {
+		t.Errorf("%+v, %+v:\n%s", st.Reads, st.Worst, rendered(t, st))
+	}
+
+	// A restart would keep this store in use.
+	m.Shards = append(m.Shards, topology.Shard{Replicas: []topology.Replica{{ID: 13, Host: 3}}, Moved: 1})
+	text := rendered(t, Judge(m, f))
+	if !strings.Contains(text, "`ashlar recover` replaces the damaged metadata store on b3") || strings.Contains(text, "systemctl restart") {
+		t.Errorf("with an only replica:\n%s", text)
+	}
+}
+
+// Version 5 keeps a damaged store in use although its shards have gained replicas, and nothing replaces its own.
+func TestADamagedLeaderOfVersion5IsNotCalledTheOnlyReplica(t *testing.T) {
+	m, f := withShard(t)
+	f.Replicas, f.Held[0] = replicaStates{3: ReplicaLost}, Journal{State: JournalStoreDamaged}
+	st := Judge(m, f)
+	text := rendered(t, st)
+	if st.raises(ReplicasLost) || !strings.Contains(text, "on b3 is damaged, and has the leading replica of 1 metadata shard") {
+		t.Errorf("the status is\n%s", text)
+	}
+}
+
 func TestReplicasAreCountedOverAllShards(t *testing.T) {
 	m, f := withShard(t)
 	m.Shards, f.NoSeat = nil, 2
