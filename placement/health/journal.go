@@ -35,7 +35,7 @@ const (
 	JournalComparing
 	// JournalNewer: the journal or another replica has changes that the leader lacks, so it does not serve.
 	JournalNewer
-	// JournalStoreDamaged: the only replica cannot read some rows, which the journal has.
+	// JournalStoreDamaged: the only replica, or a leader of version 5, cannot read some rows, which the journal has.
 	JournalStoreDamaged
 	// JournalMapNewer: the cluster map on the data disks has changes that the host's map lacks. Only shard 0 reports it.
 	JournalMapNewer

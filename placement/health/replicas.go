@@ -25,10 +25,12 @@ func (r *raiser) unavailableShards() {
 			recovering = append(recovering, fmt.Sprint(i))
 		case s.damaged:
 			all := r.m.Shards[i].All()
-			leader := slices.IndexFunc(all, func(rep topology.Replica) bool { return r.f.Replicas[rep.ID] == ReplicaLost })
+			leader := slices.IndexFunc(all, func(rep topology.Replica) bool {
+				return r.f.Replicas[rep.ID] == ReplicaLost && slices.Contains(r.f.DamagedStores, rep.Host)
+			})
 			damaged = append(damaged, all[max(leader, 0)].Host)
 			if s.voters > 1 { // version 5 keeps a damaged store in use although its shards have grown
-				role = "has the leading replica of"
+				role = "has the only or the leading replica of"
 			}
 		case s.beyondRepair():
 			lost, survivors = append(lost, fmt.Sprint(i)), survivors || s.lost < s.voters

@@ -152,14 +152,47 @@ func TestAVoterInADamagedStoreGivesNoFailureTolerance(t *testing.T) {
 	}
 }
 
+// Replica 1 is in a damaged store, replica 3 is intact, and the third voter varies.
+func TestWhenAShardNeedsADamagedStore(t *testing.T) {
+	for state, want := range map[ReplicaState]bool{ReplicaVotes: false, ReplicaLags: false, ReplicaLost: true, ReplicaOutdated: true} {
+		for _, replaced := range []bool{false, true} {
+			for _, offline := range []bool{false, true} {
+				m, f := withShard(t)
+				if replaced {
+					moveReplica(m, &f)
+				}
+				if offline {
+					m.Host(5).State = topology.HostDown
+				}
+				f.Replicas[5] = state
+				if Shards(m, f)[0].NeedsDamagedStore {
+					t.Errorf("%s, replaced: %t, offline: %t: it needs a damaged store, but there is none", state, replaced, offline)
+				}
+				f.DamagedStores = []ashlar.HostID{1}
+				if got := Shards(m, f)[0].NeedsDamagedStore; got != (want || offline) {
+					t.Errorf("%s, replaced: %t, offline: %t: it needs the store: %t", state, replaced, offline, got)
+				}
+			}
+		}
+	}
+	m, f := withShard(t)
+	f.DamagedStores, f.Replicas[1], f.Replicas[3] = []ashlar.HostID{1}, ReplicaLost, ReplicaLost
+	if Shards(m, f)[0].NeedsDamagedStore {
+		t.Error("a shard that does not serve has no majority to lose")
+	}
+}
+
 // Version 5 keeps a damaged store in use although its shards have gained replicas, and nothing replaces its own.
 func TestADamagedLeaderOfVersion5IsNotCalledTheOnlyReplica(t *testing.T) {
 	m, f := withShard(t)
-	f.Replicas, f.Held[0] = replicaStates{3: ReplicaLost}, Journal{State: JournalStoreDamaged}
-	st := Judge(m, f)
-	text := rendered(t, st)
-	if st.raises(ReplicasLost) || !strings.Contains(text, "on b3 is damaged, and has the leading replica of 1 metadata shard") {
-		t.Errorf("the status is\n%s", text)
+	f.DamagedStores, f.Held[0] = []ashlar.HostID{3}, Journal{State: JournalStoreDamaged}
+	for _, other := range []ReplicaState{ReplicaVotes, ReplicaLost} {
+		f.Replicas = replicaStates{1: other, 3: ReplicaLost}
+		st := Judge(m, f)
+		text := rendered(t, st)
+		if st.raises(ReplicasLost) || !strings.Contains(text, "on b3 is damaged, and has the only or the leading replica of 1 metadata shard") {
+			t.Errorf("the status is\n%s", text)
+		}
 	}
 }
 

@@ -43,6 +43,8 @@ type Shard struct {
 	// StoreDamaged: its only replica still leads, and serves what it can read from a damaged metadata store.
 	// The other fields show it as unavailable and lost, because a recovery has to replace it.
 	StoreDamaged bool `json:"store_damaged,omitempty"`
+	// NeedsDamagedStore: it serves, but has no majority without its replicas in damaged metadata stores.
+	NeedsDamagedStore bool `json:"needs_damaged_store,omitempty"`
 	// Comparing says why it does not serve yet, if it cannot be compared with its journal.
 	Comparing string `json:"comparing,omitempty"`
 	// ForgotOnlyReplicas: all shards serve, and an outdated quorum lacks nothing but replicas of some.
@@ -86,6 +88,8 @@ type standing struct {
 	catchingUp int
 	// fragile are those of current that are in a damaged metadata store. They give no failure tolerance either.
 	fragile int
+	// intact voters are up, and have their data outside a damaged metadata store. They may lag.
+	intact int
 	// held is the zero value unless the shard is unavailable although it has a leader.
 	held Journal
 	// damaged: it counts as unavailable, but serves what it can read from a damaged metadata store.
@@ -108,9 +112,11 @@ func standingOf(m *topology.Map, f Facts, i int) (s standing) {
 			continue
 		}
 		s.catchingUp += one(newVoter && state == ReplicaLags)
+		inDamagedStore := slices.Contains(f.DamagedStores, r.Host)
+		s.intact += one(state != ReplicaLost && state != ReplicaOutdated && !inDamagedStore)
 		if !slices.Contains([]ReplicaState{ReplicaLost, ReplicaLags, ReplicaOutdated}, state) {
 			s.current = append(s.current, r)
-			s.fragile += one(slices.Contains(f.DamagedStores, r.Host))
+			s.fragile += one(inDamagedStore)
 		}
 	}
 	return s
@@ -188,6 +194,7 @@ func Shards(m *topology.Map, f Facts) []Shard {
 		}
 		s := standingOf(m, f, i)
 		line.StoreDamaged = s.damaged && s.voters == 1
+		line.NeedsDamagedStore = s.spare() >= 0 && s.intact <= s.voters/2
 		switch {
 		case s.spare() < 0 && f.ForgotOnlyReplicas: // it serves with replicas that the list lacks
 			line.State = "degraded"

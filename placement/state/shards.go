@@ -617,6 +617,11 @@ func (s *Machine) shardFacts(f *health.Facts) {
 		leadsDamaged := func(r topology.Replica) bool {
 			return j.State == health.JournalStoreDamaged && r.ID == s.shards[ashlar.ShardID(i)].Leader
 		}
+		for _, r := range sh.All() {
+			if leadsDamaged(r) && !slices.Contains(f.DamagedStores, r.Host) { // version 5 reports it only here
+				f.DamagedStores = append(f.DamagedStores, r.Host)
+			}
+		}
 		for _, r := range sh.Leaving {
 			switch {
 			case !slices.Contains(s.shards[ashlar.ShardID(i)].Voters, r.ID):

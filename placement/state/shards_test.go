@@ -330,6 +330,9 @@ func TestLeaderThatCannotServeItsRowsIsReported(t *testing.T) {
 		r.hosts[0].Check = &health.Check{Leads: true, Epoch: r.s.Current().Epoch}
 		r.run(time.Second)
 		r.want(health.Unavailable, "unavailable", test.codes...)
+		if hosts := r.s.Facts().DamagedStores; (len(hosts) == 1) != (test.journal.State == health.JournalStoreDamaged) {
+			t.Errorf("%+v: the stores of %v are damaged", test.journal, hosts)
+		}
 		_ = r.s.AcceptRollback(r.now, 0, ashlar.ID{1}) // the map shows what it did
 		if accepted := r.s.Map().Shards[0].Overridden != 0; accepted != test.accepted {
 			t.Errorf("%+v: the rollback is accepted: %t", test.journal, accepted)

@@ -57,32 +57,18 @@ func (f *Findings) alsoDiscarded(states []health.Shard) (ids []ashlar.ShardID) {
 	for i, sh := range f.Map.Shards {
 		id := ashlar.ShardID(i)
 		voters, hosts := sh.Voters()
-		state := health.Shard{State: "unavailable"}
-		if i < len(states) {
-			state = states[i]
-		}
-		damaged, unable := 0, 0
+		damaged := 0
 		for _, host := range hosts {
 			if f.isDamaged(host) {
 				damaged++
-			} else if !canVoteOn(f.Map.Host(host), state) {
-				unable++
 			}
 		}
-		losesMajority := state.State != "unavailable" && voters-damaged-unable <= voters/2
+		losesMajority := i < len(states) && states[i].NeedsDamagedStore
 		if damaged > 0 && (damaged >= voters || losesMajority) && f.shard(id) == nil {
 			ids = append(ids, id)
 		}
 	}
 	return ids
-}
-
-// canVoteOn reports whether a host is online, and its replica of the shard has its data.
-func canVoteOn(h *topology.Host, sh health.Shard) bool {
-	if h == nil || h.State != topology.HostUp {
-		return false
-	}
-	return !slices.ContainsFunc(sh.Replicas, func(v health.Replica) bool { return v.Host == h.Name && cannotVote(v) })
 }
 
 func (f *Findings) isDamaged(host ashlar.HostID) bool {
