@@ -57,13 +57,17 @@ func (f *Findings) alsoDiscarded(states []health.Shard) (ids []ashlar.ShardID) {
 	for i, sh := range f.Map.Shards {
 		id := ashlar.ShardID(i)
 		voters, hosts := sh.Voters()
-		damaged := 0
+		damaged, offline := 0, 0
 		for _, host := range hosts {
 			if f.isDamaged(host) {
 				damaged++
+			} else if h := f.Map.Host(host); h == nil || h.State != topology.HostUp {
+				offline++
 			}
 		}
-		losesMajority := i < len(states) && states[i].NeedsDamagedStore
+		serves := i < len(states) && states[i].State != "unavailable"
+		// Only the quorum knows which replicas are lost. But it may run version 5, or not have heard of the damage.
+		losesMajority := serves && (states[i].NeedsDamagedStore || voters-damaged-offline <= voters/2)
 		if damaged > 0 && (damaged >= voters || losesMajority) && f.shard(id) == nil {
 			ids = append(ids, id)
 		}

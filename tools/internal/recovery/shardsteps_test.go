@@ -58,12 +58,17 @@ func TestOnlyAShardThatNeedsTheDamagedStoresIsAffected(t *testing.T) {
 	for id := range ashlar.HostID(5) {
 		m.Hosts = append(m.Hosts, topology.Host{ID: id + 1, State: topology.HostUp})
 	}
+	m.Hosts[4].State = topology.HostDown
 	f := &Findings{Map: m, Shards: []Shard{{Shard: 0}}, damaged: m.Hosts[:2]}
-	for needs, want := range map[bool]string{false: "[3 5]", true: "[2 3 5 6 7 8]"} {
-		states := slices.Repeat([]health.Shard{{NeedsDamagedStore: needs}}, len(m.Shards))
+	for state, want := range map[string]string{"unavailable": "[3 5]", "degraded": "[2 3 5 7 8]"} {
+		states := slices.Repeat([]health.Shard{{State: state}}, len(m.Shards))
 		if got := f.alsoDiscarded(states); fmt.Sprint(got) != want {
-			t.Errorf("%v are affected, if the majorities need a damaged store: %t", got, needs)
+			t.Errorf("of the %s shards, %v are affected", state, got)
 		}
+	}
+	states := slices.Repeat([]health.Shard{{State: "degraded", NeedsDamagedStore: true}}, len(m.Shards))
+	if got := f.alsoDiscarded(states); fmt.Sprint(got) != "[2 3 5 6 7 8]" {
+		t.Errorf("of the shards that the quorum names, %v are affected", got)
 	}
 }
 
