@@ -57,22 +57,34 @@ func (f *Findings) alsoDiscarded(states []health.Shard) (ids []ashlar.ShardID) {
 	for i, sh := range f.Map.Shards {
 		id := ashlar.ShardID(i)
 		voters, hosts := sh.Voters()
-		damaged, offline := 0, 0
+		state := health.Shard{State: "unavailable"}
+		if i < len(states) {
+			state = states[i]
+		}
+		damaged, unable := 0, 0
 		for _, host := range hosts {
 			if f.isDamaged(host) {
 				damaged++
-			} else if h := f.Map.Host(host); h == nil || h.State != topology.HostUp {
-				offline++
+			} else if !canVoteOn(f.Map.Host(host), state) {
+				unable++
 			}
 		}
-		serves := i < len(states) && states[i].State != "unavailable"
-		// Only the quorum knows which replicas are lost. But it may run version 5, or not have heard of the damage.
-		losesMajority := serves && (states[i].NeedsDamagedStore || voters-damaged-offline <= voters/2)
+		// Only the quorum knows whether a replica that leaves is lost. But it may run version 5, or not have
+		// heard of the damage.
+		losesMajority := state.NeedsDamagedStore || state.State != "unavailable" && voters-damaged-unable <= voters/2
 		if damaged > 0 && (damaged >= voters || losesMajority) && f.shard(id) == nil {
 			ids = append(ids, id)
 		}
 	}
 	return ids
+}
+
+// canVoteOn reports whether a host is online, and its replica of the shard is not known to lack its data.
+func canVoteOn(h *topology.Host, sh health.Shard) bool {
+	if h == nil || h.State != topology.HostUp {
+		return false
+	}
+	return !slices.ContainsFunc(sh.Replicas, func(v health.Replica) bool { return v.Host == h.Name && cannotVote(v) })
 }
 
 func (f *Findings) isDamaged(host ashlar.HostID) bool {

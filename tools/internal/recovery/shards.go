@@ -56,10 +56,12 @@ func (r *Run) unavailable(ctx context.Context, wanted []ashlar.ShardID) (down []
 
 // hasMajority reports whether enough replicas of a shard are online and intact to elect a leader.
 func hasMajority(sh health.Shard) bool {
-	able := slices.DeleteFunc(slices.Clone(sh.Replicas), func(v health.Replica) bool {
-		return v.State == health.ReplicaLost || v.State == health.ReplicaDown || v.State == health.ReplicaOutdated
-	})
+	able := slices.DeleteFunc(slices.Clone(sh.Replicas), cannotVote)
 	return 2*len(able) > len(sh.Replicas)
+}
+
+func cannotVote(v health.Replica) bool {
+	return v.State == health.ReplicaLost || v.State == health.ReplicaDown || v.State == health.ReplicaOutdated
 }
 
 // recoverShards recovers shards of a formed cluster. Last is an earlier recovery of it, or nil.

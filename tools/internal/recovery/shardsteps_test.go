@@ -56,7 +56,7 @@ func TestOnlyAShardThatNeedsTheDamagedStoresIsAffected(t *testing.T) {
 	moving.Leaving = on(1).Replicas
 	m := &topology.Map{Shards: []topology.Shard{on(1), on(), on(1, 3), on(1, 2), on(3), growing, on(1, 3, 4), on(1, 3, 5), moving, on(3, 5)}}
 	for id := range ashlar.HostID(5) {
-		m.Hosts = append(m.Hosts, topology.Host{ID: id + 1, State: topology.HostUp})
+		m.Hosts = append(m.Hosts, topology.Host{ID: id + 1, Name: fmt.Sprint("h", int(id)+1), State: topology.HostUp})
 	}
 	m.Hosts[4].State = topology.HostDown
 	f := &Findings{Map: m, Shards: []Shard{{Shard: 0}}, damaged: m.Hosts[:2]}
@@ -69,6 +69,16 @@ func TestOnlyAShardThatNeedsTheDamagedStoresIsAffected(t *testing.T) {
 	states := slices.Repeat([]health.Shard{{State: "degraded", NeedsDamagedStore: true}}, len(m.Shards))
 	if got := f.alsoDiscarded(states); fmt.Sprint(got) != "[2 3 5 6 7 8]" {
 		t.Errorf("of the shards that the quorum names, %v are affected", got)
+	}
+
+	const onThree = 6 // on a damaged host, h3 and h4
+	for state, want := range map[health.ReplicaState]bool{
+		health.ReplicaVotes: false, health.ReplicaLags: false, health.ReplicaLost: true, health.ReplicaOutdated: true,
+	} {
+		states := slices.Repeat([]health.Shard{{State: "degraded", Replicas: []health.Replica{{Host: "h3", State: state}}}}, len(m.Shards))
+		if got := slices.Contains(f.alsoDiscarded(states), onThree); got != want {
+			t.Errorf("a shard whose second replica %s is affected: %t", state, got)
+		}
 	}
 }
 
