@@ -82,9 +82,9 @@ groups:
           summary: '{{ $labels.code }}{{ with $labels.subject }} on {{ . }}{{ end }}: PUTs are rejected'
           description: Clients get 503 for some or all PUTs. With FULL, PUTs may instead go to handoff disks.
           remedy: >-
-            `ashlar status` shows which requests fail. For FULL, delete objects or add capacity. For STATE_DIR_FULL,
-            enlarge the volume of the state directory. For WRITES_REFUSED, bring hosts and disks back. See
-            docs/reference/health-codes.md#capacity.
+            `ashlar status` shows which requests fail. For FULL, follow its advice, which is usually to delete objects
+            or add capacity. For STATE_DIR_FULL, enlarge the volume of the state directory. For WRITES_REFUSED, bring
+            hosts and disks back. See docs/reference/health-codes.md#capacity.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarwritesrefused
       - alert: AshlarNoGateway
         expr: max without (instance) (ashlar_health{code="NO_GATEWAY",severity!=""}) > 0

@@ -126,7 +126,7 @@ func (b *bucket) checkOwnAccess(ctx context.Context) error {
 	case !a.lacksDenials():
 		return nil
 	}
-	return errors.New("the destination's policy lacks denials of the source's, so nothing was copied: delete that policy first")
+	return errors.New("the destination's policy lacks denials of the source's, so nothing was copied: add those denials to it first")
 }
 
 // checkOthersPolicy fails if another source has brought a policy that allows something.
