@@ -130,7 +130,7 @@ func (r *raiser) gateways() {
 		if s.Gateway.HTTPS.Until.Before(r.f.Now) {
 			verb = "expired"
 		}
-		r.add(HTTPSCertificateEnds, s.String(), "renew tls-cert-file and tls-key-file on "+s.Name+"; the gateway needs no restart, unless they are systemd credentials",
+		r.add(HTTPSCertificateEnds, s.String(), "renew tls-cert-file and tls-key-file on "+s.Name+"; the gateway needs no restart, unless one of them is a systemd credential",
 			"The HTTPS certificate of %s %s on %s.", s, verb, dateOf(s.Gateway.HTTPS.Until))
 	})
 }
