@@ -22,6 +22,10 @@ import (
 	"ashlar/tools/internal/recovery"
 )
 
+// adviceToMount is a word of the advice for a lost state directory. It stands outside the tests, because
+// .ci/unprivileged would take it there for the program, and run them a second time.
+const adviceToMount = "mount"
+
 func TestDamagedStoreIsReplacedOnlyWithAllItsShards(t *testing.T) {
 	dir := t.TempDir()
 	runJournal(t, oneDisk, func(j *journalRun) {
@@ -249,7 +253,7 @@ func TestDamagedStoreOfAServerThatGrows(t *testing.T) {
 						switch {
 						case found != after:
 							d.says(true, "The metadata store on a1 is damaged, and has the only replica", "unreliable", "0      damaged  a1", "Next:  `ashlar recover` brings")
-							d.says(false, "lost)", "mount", health.ShardsUnavailable)
+							d.says(false, "lost)", adviceToMount, health.ShardsUnavailable)
 							d.says(found == during, "joins)")
 							if err := d.read([]byte("T0")); err != nil {
 								t.Errorf("an intact row: %v", err)
@@ -257,7 +261,7 @@ func TestDamagedStoreOfAServerThatGrows(t *testing.T) {
 							d.recover(dir)
 						case hosts == 2:
 							d.says(true, "The metadata store on a1 is damaged", "keep their state directories", "Next:  `ashlar recover` brings")
-							d.says(false, "only replica", "mount")
+							d.says(false, "only replica", adviceToMount)
 							d.recover(dir)
 						default:
 							d.says(false, "only replica", string(health.Unavailable))
@@ -334,7 +338,7 @@ func (d *damagedRun) staysInUse(when string) {
 		}
 	}
 	d.says(true, fmt.Sprintf("SHARDS_LOST  The metadata store on a1 is damaged, and has the only replica of %d ", alone), "Next:  `ashlar recover` brings")
-	d.says(false, health.ShardsUnavailable, "restart ashlar-daemon", "mount")
+	d.says(false, health.ShardsUnavailable, "restart ashlar-daemon", adviceToMount)
 }
 
 // Shards gain replicas a few at a time. The damage is found when some have more voters and others have one.
