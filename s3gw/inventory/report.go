@@ -8,8 +8,7 @@ import (
 	"io"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
@@ -118,7 +117,7 @@ func (r *report) endFile() error {
 		return err
 	}
 	r.open = nil
-	f := File{r.key("data/" + uuid.NewString() + r.format.suffix), r.format.contentType, r.content.Bytes()}
+	f := File{r.key("data/" + uuid.NewV4().String() + r.format.suffix), r.format.contentType, r.content.Bytes()}
 	r.files = append(r.files, manifestFile{f.Key, len(f.Content), fmt.Sprintf("%x", md5.Sum(f.Content))})
 	return r.put(f)
 }

@@ -6,7 +6,7 @@
 #   docker build -f tools/package/Dockerfile --target binary --output . .
 #
 # The repository's Git URL can replace the last dot.
-FROM --platform=$BUILDPLATFORM docker.io/library/golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM docker.io/library/golang:1.27 AS build
 ARG TARGETARCH
 ARG VERSION
 ARG SOURCE_DATE_EPOCH=0

@@ -62,7 +62,7 @@ func fakeTree(t *testing.T) string {
 	}
 	root := t.TempDir()
 	for name, text := range map[string]string{
-		listFile: list, "go.mod": "module ashlar\n\ngo 1.26\n", "p/p_test.go": fakeTests,
+		listFile: list, "go.mod": "module ashlar\n\ngo 1.27\n", "p/p_test.go": fakeTests,
 		"untested/u.go": "package untested\n", "broken/b_test.go": "package broken\n\nvar _ = undefined\n",
 		"tools/internal/rigs/simulation/p_test.go": fakeTests,
 	} {

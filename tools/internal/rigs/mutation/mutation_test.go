@@ -127,7 +127,7 @@ func TestListsAndSeeds(t *testing.T) {
 
 // Each function of the module but the last has one mutation.
 var module = map[string]string{
-	"go.mod": "module m\n\ngo 1.26\n",
+	"go.mod": "module m\n\ngo 1.27\n",
 	"p/p.go": `package p
 
 var Tested, Simulated, Untested, unread int

@@ -59,8 +59,8 @@ func seededNext[_ int]() uint64 {
 	{"runtime/select.go", "gp.parkingOnChan.Store(true)", "for i := range scases { if c := scases[i].c; c != nil && c.timer != nil { blockTimerChan(c) } }; gp.parkingOnChan.Store(true)"},
 
 	// The keys of the hash functions, with and without AES instructions.
-	{"runtime/alg.go", "key[i] = bootstrapRand()", "key[i] = uint64(i+1) * 0x9e3779b97f4a7c15"},
-	{"runtime/alg.go", "uintptr(bootstrapRand())", "uintptr(uint64(i+1) * 0x9e3779b97f4a7c15)"},
+	{"internal/runtime/maps/runtime_alg.go", "key[i] = bootstrapRand()", "key[i] = uint64(i+1) * 0x9e3779b97f4a7c15"},
+	{"internal/runtime/maps/runtime_alg.go", "uintptr(bootstrapRand())", "uintptr(uint64(i+1) * 0x9e3779b97f4a7c15)"},
 
 	// Only a goroutine that spins for seconds is preempted. The local and the global queue form
 	// one line, so goroutines outside the bubble do not reorder those in it. A mutex does not
