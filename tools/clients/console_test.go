@@ -29,7 +29,7 @@ func TestConsole(t *testing.T) {
 	t.Parallel()
 	integrationtest.Slow(t, "starts a browser")
 	if !inPath("npm", "chromium")() {
-		t.Skip("not installed: apt-get install npm chromium")
+		t.Skip("not installed: Node.js 26 with npm, or chromium")
 	}
 	cfg := dev.Defaults()
 	cfg.Dir = segmenttest.MemoryDir(t)

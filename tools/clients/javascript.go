@@ -81,7 +81,7 @@ func prepareJavaScript(dir string) error {
 // checkNode runs one of the programs with Node.js.
 func (s *suite) checkNode(program string, environment ...string) {
 	if _, err := exec.LookPath("npm"); err != nil {
-		s.check("is installed", errors.New("npm is not installed: apt-get install npm"))
+		s.check("is installed", errors.New("npm is not installed: install Node.js 26, which includes it"))
 		return
 	}
 	if !s.installed("node", "nodejs", "-p", "`Node.js ${process.version}`") {

@@ -16,7 +16,7 @@ func TestJavaScriptTypes(t *testing.T) {
 	integrationtest.Slow(t, "runs the TypeScript compiler")
 	t.Parallel()
 	if !inPath("npm")() {
-		t.Skip("not installed: apt-get install npm")
+		t.Skip("not installed: Node.js 26 with npm")
 	}
 	dir := t.TempDir()
 	if err := prepareJavaScript(dir); err != nil {
