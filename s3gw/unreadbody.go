@@ -1,6 +1,7 @@
 package s3gw
 
 import (
+	"errors"
 	"io"
 	"net/http"
 	"time"
@@ -37,15 +38,27 @@ func (c *call) discardBody(e *s3.Error) bool {
 }
 
 // linger lets the client read the response before the connection is closed. If a server closes while the
-// client still sends, the client's kernel drops the response with the connection. net/http lingers by
-// itself, but not for a request with Expect: 100-continue, and the AWS SDK for Go sends that without
-// waiting.
+// client still sends, the client's kernel drops the response with the connection.
 func (c *call) linger() {
 	control := http.NewResponseController(c.w)
-	if control.Flush() != nil || control.SetReadDeadline(time.Now().Add(c.s.refused.linger)) != nil {
+	deadline := time.Now().Add(c.s.refused.linger)
+	if control.Flush() != nil || control.SetReadDeadline(deadline) != nil {
 		return
 	}
-	_, _ = io.CopyN(io.Discard, c.r.Body, c.s.refused.lingerBytes) // whatever ends it, the connection is done
+	_, err := io.CopyN(io.Discard, c.r.Body, c.s.refused.lingerBytes)
+	if !errors.Is(err, http.ErrBodyReadAfterClose) {
+		return
+	}
+	// net/http closes the body when it responds to Expect: 100-continue without a 100. The AWS SDK for Go
+	// sends the body without waiting for that, so the rest is read from the connection.
+	conn, buffered, err := control.Hijack()
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	if conn.SetReadDeadline(deadline) == nil {
+		_, _ = io.CopyN(io.Discard, buffered, c.s.refused.lingerBytes) // whatever ends it, the connection is done
+	}
 }
 
 // unreadBody reports whether the client may still be sending a body that

@@ -123,8 +123,9 @@ func TestRejectionReachesWhoStillSends(t *testing.T) {
 	g.server.refused = bodyBounds{discardBytes: 1 << 10, discard: 10 * time.Second, lingerBytes: 64 << 20, linger: 10 * time.Second}
 	const chunks = 256
 	for framing, chunk := range map[string]string{
-		fmt.Sprintf("Content-Length: %d\r\n", chunks<<16): strings.Repeat("x", 1<<16),
-		"Transfer-Encoding: chunked\r\n":                  "10000\r\n" + strings.Repeat("x", 1<<16) + "\r\n",
+		fmt.Sprintf("Content-Length: %d\r\n", chunks<<16):                         strings.Repeat("x", 1<<16),
+		fmt.Sprintf("Content-Length: %d\r\nExpect: 100-continue\r\n", chunks<<16): strings.Repeat("x", 1<<16),
+		"Transfer-Encoding: chunked\r\n":                                          "10000\r\n" + strings.Repeat("x", 1<<16) + "\r\n",
 	} {
 		conn := g.keep(t)
 		r := g.request(t, forms[1], testCall{method: "PUT", target: "/nobucket/k", body: "x"})
