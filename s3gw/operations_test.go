@@ -49,6 +49,7 @@ GET /bucket?accelerate GetBucketAccelerateConfiguration
 GET /bucket?acl GetBucketAcl
 GET /bucket?analytics&id=1 GetBucketAnalyticsConfiguration
 GET /bucket?cors GetBucketCors
+GET /bucket?default-storage-class GetBucketDefaultStorageClass
 GET /bucket?encryption GetBucketEncryption
 GET /bucket?intelligent-tiering&id=1 GetBucketIntelligentTieringConfiguration
 GET /bucket?inventory&id=1 GetBucketInventoryConfiguration
@@ -78,6 +79,7 @@ GET /bucket?object-lock GetObjectLockConfiguration
 GET /bucket/key?retention GetObjectRetention
 GET /bucket/key?tagging GetObjectTagging
 GET /bucket/key?torrent GetObjectTorrent
+GET /bucket/key?part&partNumber=1&uploadId=1 GetPart
 GET /bucket?publicAccessBlock GetPublicAccessBlock
 HEAD /bucket HeadBucket
 HEAD /bucket/key HeadObject
@@ -98,6 +100,7 @@ PUT /bucket?accelerate PutBucketAccelerateConfiguration
 PUT /bucket?acl PutBucketAcl
 PUT /bucket?analytics&id=1 PutBucketAnalyticsConfiguration
 PUT /bucket?cors PutBucketCors
+PUT /bucket?default-storage-class PutBucketDefaultStorageClass
 PUT /bucket?encryption PutBucketEncryption
 PUT /bucket?intelligent-tiering&id=1 PutBucketIntelligentTieringConfiguration
 PUT /bucket?inventory&id=1 PutBucketInventoryConfiguration
@@ -201,6 +204,16 @@ func TestNoOperationBecomesAnother(t *testing.T) {
 	}
 	if served < 70 {
 		t.Errorf("%d operations are served", served)
+	}
+}
+
+// TestPartIsAnApplicationsParameter: only GetPart gives the word a meaning.
+func TestPartIsAnApplicationsParameter(t *testing.T) {
+	g := start(t)
+	for method, want := range map[string]string{"GET": "GetObject", "HEAD": "HeadObject", "PUT": "PutObject", "DELETE": "DeleteObject"} {
+		if got := g.routeOrCode(t, method, "/bucket/key?part=2", false); got != want {
+			t.Errorf("%s is taken for %s", method, got)
+		}
 	}
 }
 

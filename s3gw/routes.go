@@ -184,8 +184,8 @@ var routes = []route{
 // subresources are the query parameters that change what a request means: all that the
 // models of S3 have, and some of its kin. One of them without a line in the table is 501,
 // never the plain operation; a test holds the list against the SDK's operations.
-var subresources = nameSet(`abac accelerate acl analytics annotation annotations append attributes cors delete encryption
-	intelligent-tiering inventory legal-hold lifecycle list-type location logging metadataAnnotationTable metadataConfiguration
+var subresources = nameSet(`abac accelerate acl analytics annotation annotations append attributes cors default-storage-class delete
+	encryption intelligent-tiering inventory legal-hold lifecycle list-type location logging metadataAnnotationTable metadataConfiguration
 	metadataInventoryTable metadataJournalTable metadataTable metrics notification object-lock ownershipControls policy
 	policyStatus publicAccessBlock renameObject replication requestPayment restore retention select session tagging torrent
 	uploadId uploads versioning versions website x-ashlar-changes x-ashlar-reads x-ashlar-trace
@@ -267,6 +267,9 @@ func (t *routeTable) find(c *call) (*route, error) {
 			return nil, unsupportedExtension("parameter events for all buckets", "Watch each bucket by its name.")
 		}
 		key.sub = mcwatch.Parameter
+	}
+	if key.sub == "uploadId" && method == "GET" && c.query.Has("part") { // GetPart; elsewhere the word is the application's own
+		key.sub = "part"
 	}
 	_, copying := c.r.Header["X-Amz-Copy-Source"]
 	key.copy = copying && method == "PUT" && key.on == onObject
