@@ -60,7 +60,10 @@ func checkSyntax(doc []byte) error {
 	if !bytes.HasPrefix(bytes.TrimLeft(doc, jsonSpace), []byte("{")) {
 		sentence = errNoObject.Error()
 	}
-	at := int(failed.Offset) - 1
+	at := int(failed.Offset) - 1 // the last byte of the offending character
+	for at < len(doc) && !utf8.RuneStart(doc[at]) {
+		at--
+	}
 	if at, cause := typicalMistake(doc, at); cause != "" {
 		return syntaxErrorAt(doc, at, sentence, cause)
 	}
