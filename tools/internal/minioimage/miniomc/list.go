@@ -7,20 +7,33 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"math"
 	"net/http"
 	"path"
 	"slices"
 	"strings"
-
-	"github.com/dustin/go-humanize"
 
 	"ashlar/tools/internal/cli/ui"
 )
 
 const timeLayout = "2006-01-02 15:04:05 MST"
 
-// size rounds as mc does, unlike ashlar.FormatSize.
-func size(bytes int64) string { return humanize.IBytes(uint64(bytes)) }
+// size rounds as mc does, unlike ashlar.FormatSize and go-humanize: first to a tenth, and from 10 on
+// again to a whole number, with ties going to the even one.
+func size(bytes int64) string {
+	if bytes < 10 {
+		return fmt.Sprintf("%d B", bytes)
+	}
+	value, units := float64(bytes), []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"}
+	for value >= 1024 {
+		value, units = value/1024, units[1:]
+	}
+	value = math.Round(value*10) / 10
+	if value < 10 {
+		return fmt.Sprintf("%.1f %s", value, units[0])
+	}
+	return fmt.Sprintf("%.0f %s", value, units[0])
+}
 
 // sizeColumn is one word.
 func sizeColumn(bytes int64) string { return strings.ReplaceAll(size(bytes), " ", "") }
