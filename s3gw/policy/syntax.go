@@ -60,10 +60,7 @@ func checkSyntax(doc []byte) error {
 	if !bytes.HasPrefix(bytes.TrimLeft(doc, jsonSpace), []byte("{")) {
 		sentence = errNoObject.Error()
 	}
-	at := int(failed.Offset) - 1 // the last byte of the offending character
-	for at < len(doc) && !utf8.RuneStart(doc[at]) {
-		at--
-	}
+	at := offending(doc, failed)
 	if at, cause := typicalMistake(doc, at); cause != "" {
 		return syntaxErrorAt(doc, at, sentence, cause)
 	}
@@ -71,11 +68,33 @@ func checkSyntax(doc []byte) error {
 	c, _ := utf8.DecodeRune(doc[at:])
 	if at == len(doc) {
 		e.Cause = "the document ends too early: look for a missing quote, ] or }"
+	} else if isEscapeError(failed) && bytes.HasPrefix(doc[at:], unicodeEscape) {
+		e.Cause = `\u needs four hexadecimal digits: write a backslash itself as \\`
 	} else if c >= utf8.RuneSelf {
 		e.Cause = fmt.Sprintf("unexpected character %#U", c)
 	}
 	e.bare = !bytes.Contains(bytes.Trim(doc, jsonSpace), []byte("\n"))
 	return e
+}
+
+var unicodeEscape = []byte(`\u`)
+
+func isEscapeError(e *json.SyntaxError) bool { return strings.Contains(e.Error(), "escape") }
+
+// offending returns where the character or the \u escape begins that an error is about. The error's
+// offset is its end.
+func offending(doc []byte, e *json.SyntaxError) int {
+	at := int(e.Offset) - 1
+	if isEscapeError(e) {
+		from := max(0, int(e.Offset)-len(`\u0000`))
+		if i := bytes.Index(doc[from:at], unicodeEscape); i >= 0 {
+			return from + i
+		}
+	}
+	for at < len(doc) && !utf8.RuneStart(doc[at]) {
+		at--
+	}
+	return at
 }
 
 const curlyQuotes = "“”„‟‘’‚«»"

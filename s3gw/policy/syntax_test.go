@@ -20,6 +20,9 @@ func TestSyntaxErrorsSayWhereAndWhy(t *testing.T) {
 		"{\n\"Id\": \"\xe4\"}":            "line 2, column 8: save the file",
 		"{\"Id\": \"“a”\"\n\"b\": 1}":     "line 2, column 1: invalid character '\"'",
 		"{\n\"Id\": 1":                    "line 2, column 8: the document ends too early",
+		"{\n\"Id\": \"C:\\users\"}":       `line 2, column 10: \u needs four`,
+		"{\n\"Id\": \"\\u\"}":             `line 2, column 8: \u needs four`,
+		"{\n\"Id\": \"\\u00e4\\x\"}":      "line 2, column 15: invalid",
 		"{}\n}":                           "line 2, column 1: invalid character '}'",
 		"{\"Id\": \"a\",\n\"Id\": \"b\"}": "line 2, column 5: \"Id\" is there twice",
 	} {
