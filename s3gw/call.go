@@ -54,6 +54,8 @@ type call struct {
 	origin  *metadb.Origin // nil for GET and HEAD
 	// bulk is set for an object of a bulk write, which has that request's connection and session.
 	bulk *store.SharedCommits
+	// bodyClosed says that net/http has closed a body that the client may still send; see drainConnection.
+	bodyClosed bool
 	// ownBuckets limits a ListBuckets to the buckets that the sender may use.
 	ownBuckets bool
 	// inquiry says that the call is only authorized, for the console, and never served.

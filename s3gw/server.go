@@ -454,6 +454,7 @@ func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	c := &call{s: s, w: w, r: r, ctx: r.Context(), id: s.newRequestID(), started: time.Now(), client: s.proxies.Of(r)}
 	c.watch()
 	c.identify()
+	defer c.drainConnection()
 	defer c.finish()
 	if s.inflight.Add(1) > int64(s.limits.Requests) {
 		c.fail(&s3.Error{Code: s3.SlowDown, RetryAfterSeconds: 1})

@@ -41,22 +41,28 @@ func (c *call) discardBody(e *s3.Error) bool {
 // client still sends, the client's kernel drops the response with the connection.
 func (c *call) linger() {
 	control := http.NewResponseController(c.w)
-	deadline := time.Now().Add(c.s.refused.linger)
-	if control.Flush() != nil || control.SetReadDeadline(deadline) != nil {
+	if control.Flush() != nil || control.SetReadDeadline(time.Now().Add(c.s.refused.linger)) != nil {
 		return
 	}
 	_, err := io.CopyN(io.Discard, c.r.Body, c.s.refused.lingerBytes)
-	if !errors.Is(err, http.ErrBodyReadAfterClose) {
+	c.bodyClosed = errors.Is(err, http.ErrBodyReadAfterClose)
+}
+
+// drainConnection lingers for a request whose body net/http has closed. That happens if the response to
+// Expect: 100-continue comes without a 100, but the AWS SDK for Go sends the body without waiting for one.
+//
+// It must run after the request is recorded, because a server that stops does not wait for a hijacked
+// connection.
+func (c *call) drainConnection() {
+	if !c.bodyClosed {
 		return
 	}
-	// net/http closes the body when it responds to Expect: 100-continue without a 100. The AWS SDK for Go
-	// sends the body without waiting for that, so the rest is read from the connection.
-	conn, buffered, err := control.Hijack()
+	conn, buffered, err := http.NewResponseController(c.w).Hijack()
 	if err != nil {
 		return
 	}
 	defer conn.Close()
-	if conn.SetReadDeadline(deadline) == nil {
+	if conn.SetReadDeadline(time.Now().Add(c.s.refused.linger)) == nil {
 		_, _ = io.CopyN(io.Discard, buffered, c.s.refused.lingerBytes) // whatever ends it, the connection is done
 	}
 }

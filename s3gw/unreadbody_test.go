@@ -142,6 +142,21 @@ func TestRejectionReachesWhoStillSends(t *testing.T) {
 	}
 }
 
+// TestRejectionEndsBeforeTheDrain: a stopping gateway does not wait for the drain, so the request must be
+// finished and recorded before it.
+func TestRejectionEndsBeforeTheDrain(t *testing.T) {
+	t.Parallel()
+	g := start(t).withBucket(t, "bucket")
+	g.server.refused = bodyBounds{discardBytes: 1 << 10, discard: time.Hour, lingerBytes: 64 << 20, linger: time.Hour}
+	conn := g.keep(t)
+	r := g.request(t, forms[1], testCall{method: "PUT", target: "/nobucket/k", body: "x"})
+	io.WriteString(conn, head(r, "Content-Length: 1048576\r\nExpect: 100-continue\r\n"))
+	if status, goes := conn.status(t, r); status != 404 || !goes {
+		t.Fatalf("%d, the connection goes: %v", status, goes)
+	}
+	waitFor(t, func() bool { return g.server.inflight.Load() == 0 })
+}
+
 // TestRejectedBodyHoldsNoPlace: while it is read, others may run.
 func TestRejectedBodyHoldsNoPlace(t *testing.T) {
 	t.Parallel()
