@@ -68,7 +68,7 @@ func checkSyntax(doc []byte) error {
 	c, _ := utf8.DecodeRune(doc[at:])
 	if at == len(doc) {
 		e.Cause = "the document ends too early: look for a missing quote, ] or }"
-	} else if isEscapeError(failed) && bytes.HasPrefix(doc[at:], unicodeEscape) {
+	} else if isUnicodeEscapeError(failed) && bytes.HasPrefix(doc[at:], unicodeEscape) {
 		e.Cause = `\u needs four hexadecimal digits: write a backslash itself as \\`
 	} else if c >= utf8.RuneSelf {
 		e.Cause = fmt.Sprintf("unexpected character %#U", c)
@@ -79,13 +79,15 @@ func checkSyntax(doc []byte) error {
 
 var unicodeEscape = []byte(`\u`)
 
-func isEscapeError(e *json.SyntaxError) bool { return strings.Contains(e.Error(), "escape") }
+func isUnicodeEscapeError(e *json.SyntaxError) bool {
+	return strings.Contains(e.Error(), "escape") && strings.Contains(e.Error(), `\u`)
+}
 
 // offending returns where the character or the \u escape begins that an error is about. The error's
 // offset is its end.
 func offending(doc []byte, e *json.SyntaxError) int {
 	at := int(e.Offset) - 1
-	if isEscapeError(e) {
+	if isUnicodeEscapeError(e) {
 		from := max(0, int(e.Offset)-len(`\u0000`))
 		if i := bytes.Index(doc[from:at], unicodeEscape); i >= 0 {
 			return from + i
