@@ -18,6 +18,7 @@ type pageEncoder struct{ rows, payload []byte }
 func (e *pageEncoder) frame(shard ashlar.ShardID, rows []meta.Row) []byte {
 	e.rows = appendRows(e.rows[:0], rows)
 	e.payload = slices.Grow(binary.LittleEndian.AppendUint32(e.payload[:0], uint32(shard)), s2.MaxEncodedLen(len(e.rows)))
+	//lint:ignore SA1019 the backup format has S2 blocks, and earlier releases must read it
 	block := s2.Encode(e.payload[4:cap(e.payload)], e.rows)
 	return encodeFrame(framePage, append(e.payload, block...))
 }
