@@ -197,7 +197,27 @@ func (r *run) writeAgain(lost []object) {
 		lost[i].size += 1000
 	}
 	r.namedLost += len(lost)
+	if len(lost) > 0 {
+		r.heedKeyringError(r.send(r.t.Context(), r.chosen[0], lost[0]))
+	}
 	r.must(r.write(lost))
+}
+
+// heedKeyringError does what a gateway with an old keyring asks for when it rejects a write: it follows
+// the status's advice on that keyring.
+func (r *run) heedKeyringError(err error) {
+	if err == nil || !strings.Contains(err.Error(), "lacks an encryption key") {
+		return
+	}
+	var advice string
+	r.awaitStatus("the advice on the keyring", func(st health.Status) bool {
+		at := slices.IndexFunc(st.Codes, func(c health.Code) bool { return c.Code == health.KeyringMismatch })
+		if at >= 0 {
+			advice = st.Codes[at].Next
+		}
+		return at >= 0
+	})
+	r.follow(parseAdvice(advice))
 }
 
 // follow takes the steps of an advice. Of several ashlar commands, it stops at the first that is not rejected.
