@@ -76,7 +76,7 @@ type rebuilt struct {
 	work        diskCounts // between first and last
 	first, last time.Time  // before it first grew, and after it last did
 	healthy     time.Duration
-	// estimate is the time left by the status after a tenth of the work, and left the true one.
+	// estimate is the time left by the first status that shows a tenth of the work, and left the true one.
 	estimate, left time.Duration
 }
 
@@ -113,7 +113,8 @@ func (h *hardDisks) replace(poll time.Duration, whileFailed func()) (r rebuilt) 
 		if err != nil {
 			h.Fatal(err)
 		}
-		if atTenth && st.Moves != nil {
+		// The status learns of the work by heartbeats, and a tenth can take less time than one of them.
+		if atTenth && st.Moves != nil && float64(st.Moves.BytesDone) >= lost/10 {
 			tenth, r.estimate = at, time.Duration(st.Moves.SecondsLeft)*time.Second
 		}
 		if st.Verdict == health.Healthy && st.Moves == nil {
