@@ -149,7 +149,11 @@ func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ 
 	case count(rep.Objects, isKept) > 0 && r.DryRun:
 		return Planned, r.again()
 	case rep.hasUnreadable():
-		return ObjectsUnreadable, r.adviseOnUnreadable(rep, st)
+		advice := r.adviseOnUnreadable(rep, st)
+		if !r.AcceptMissingKeys && (keyringProblem != "" || raised(st, health.KeyringMismatch) != nil) {
+			advice = "put this cluster's newest keyring back, because a gateway that lacks a key rejects writes; then " + advice
+		}
+		return ObjectsUnreadable, advice
 	case blocked != nil:
 		r.Problem(blocked.Code + ": " + blocked.Summary)
 		return NeedsOperator, blocked.Next

@@ -92,6 +92,25 @@ func TestAcceptedMissingKeysAreStillNamed(t *testing.T) {
 	}
 }
 
+func TestTheKeyringComesBeforeUnreadableObjects(t *testing.T) {
+	for flags := range 8 {
+		lacksKey, mismatch, accepted := flags&1 != 0, flags&2 != 0, flags&4 != 0
+		st, problem := health.Status{}, ""
+		if lacksKey {
+			problem = "a key is missing"
+		}
+		if mismatch {
+			st.Codes = []health.Code{{Code: health.KeyringMismatch}}
+		}
+		r := &Run{Out: io.Discard, AcceptMissingKeys: accepted}
+		outcome, next := r.conclude(&Report{Check: wire.Count{RowsChecked: true, Lost: 1}}, st, problem)
+		keyringFirst := strings.HasPrefix(next, "put this cluster's newest keyring back")
+		if outcome != ObjectsUnreadable || keyringFirst != ((lacksKey || mismatch) && !accepted) || !strings.Contains(next, "write these objects again") {
+			t.Errorf("flags %03b: %s, next %q", flags, outcome, next)
+		}
+	}
+}
+
 func TestRejectedWritesGetTheRemedyOfTheirDisk(t *testing.T) {
 	st := health.Status{Codes: []health.Code{{Code: health.DiskFailed, Next: "replace it"}, {Code: health.WritesRefused, Next: "see above"}}}
 	outcome, next := (&Run{Out: io.Discard, Command: "ashlar recover"}).conclude(&Report{Check: wire.Count{RowsChecked: true}}, st, "")
