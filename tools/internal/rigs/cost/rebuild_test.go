@@ -29,6 +29,10 @@ const rebuiltDisk = "a1/d02"
 // The pauses between two scrapes, which compete with the clients for the CPU.
 const pollIdle, pollBusy = 100 * time.Millisecond, 500 * time.Millisecond
 
+// reportLagMax is how long the status may take to learn of work: one heartbeat, and half of one to spare. A
+// tenth of a rebuild can take less time than that.
+const reportLagMax = 1500 * time.Millisecond
+
 // TestRebuildSpeed replaces a disk of one server with default settings, six modelled hard disks and 4+2. It
 // needs an idle machine, and files that are faster than the model.
 func TestRebuildSpeed(t *testing.T) {
@@ -76,7 +80,7 @@ type rebuilt struct {
 	work        diskCounts // between first and last
 	first, last time.Time  // before it first grew, and after it last did
 	healthy     time.Duration
-	// estimate is the time left by the first status that shows a tenth of the work, and left the true one.
+	// estimate is the time left by the status after a tenth of the work, and left the true one.
 	estimate, left time.Duration
 }
 
@@ -92,7 +96,7 @@ func (h *hardDisks) replace(poll time.Duration, whileFailed func()) (r rebuilt) 
 	began := time.Now()
 	clustertest.Apply(h, h.cluster, dev.ReplaceDisk, rebuiltDisk)
 	blank := h.countsOf(rebuiltDisk)
-	var tenth time.Time
+	var written, tenth time.Time // when a tenth was on the disk, and when the estimate was taken
 	for previous := time.Now(); time.Since(began) < 5*time.Minute; time.Sleep(poll) {
 		// The written bytes are current, and the used ones are those of the last heartbeat.
 		now, at := h.countsOf(rebuiltDisk).minus(blank), time.Now()
@@ -113,8 +117,10 @@ func (h *hardDisks) replace(poll time.Duration, whileFailed func()) (r rebuilt) 
 		if err != nil {
 			h.Fatal(err)
 		}
-		// The status learns of the work by heartbeats, and a tenth can take less time than one of them.
-		if atTenth && st.Moves != nil && float64(st.Moves.BytesDone) >= lost/10 {
+		if atTenth && written.IsZero() {
+			written = at
+		}
+		if atTenth && st.Moves != nil && (float64(st.Moves.BytesDone) >= lost/10 || at.Sub(written) >= reportLagMax) {
 			tenth, r.estimate = at, time.Duration(st.Moves.SecondsLeft)*time.Second
 		}
 		if st.Verdict == health.Healthy && st.Moves == nil {
