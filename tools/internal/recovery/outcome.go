@@ -149,16 +149,12 @@ func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ 
 	case count(rep.Objects, isKept) > 0 && r.DryRun:
 		return Planned, r.again()
 	case rep.hasUnreadable():
-		advice := r.adviseOnUnreadable(rep, st)
-		if !r.AcceptMissingKeys && (keyringProblem != "" || raised(st, health.KeyringMismatch) != nil) {
-			advice = "put this cluster's newest keyring back, because a gateway that lacks a key rejects writes; then " + advice
-		}
-		return ObjectsUnreadable, advice
+		return ObjectsUnreadable, r.keyringFirst(st, keyringProblem) + r.adviseOnUnreadable(rep, st)
 	case blocked != nil:
 		r.Problem(blocked.Code + ": " + blocked.Summary)
 		return NeedsOperator, blocked.Next
 	case keyringProblem != "" && !r.AcceptMissingKeys:
-		return NeedsOperator, "put this cluster's newest keyring back, or name it with --keyring; if the keys are lost, delete the objects that need them" + again
+		return NeedsOperator, adviceOnKeyring + again
 	case !rep.Check.RowsChecked:
 		r.Problem("It is not known whether all objects are readable: " + cmp.Or(rep.Check.RowsError, "an older release has run the data check"))
 		return NeedsOperator, cmp.Or(st.Next(), "ashlar status") + again
@@ -189,6 +185,23 @@ func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ 
 		return Recovered, next
 	}
 	return Intact, next
+}
+
+const adviceOnKeyring = "put this cluster's newest keyring back, or name it with --keyring; if the keys are lost, delete the objects that need them"
+
+// keyringFirst returns what must precede other advice, because a gateway that lacks a key rejects writes.
+func (r *Run) keyringFirst(st health.Status, keyringProblem string) string {
+	mismatch := raised(st, health.KeyringMismatch)
+	switch {
+	case r.AcceptMissingKeys:
+		return ""
+	case mismatch != nil:
+		r.Problem(mismatch.Code + ": " + mismatch.Summary)
+		return mismatch.Next + "; after that, "
+	case keyringProblem != "":
+		return adviceOnKeyring + "; after that, "
+	}
+	return ""
 }
 
 // adviseOnGateways names the offline hosts first, because the gateways may run on them.

@@ -95,18 +95,22 @@ func TestAcceptedMissingKeysAreStillNamed(t *testing.T) {
 func TestTheKeyringComesBeforeUnreadableObjects(t *testing.T) {
 	for flags := range 8 {
 		lacksKey, mismatch, accepted := flags&1 != 0, flags&2 != 0, flags&4 != 0
-		st, problem := health.Status{}, ""
+		st, problem, first := health.Status{}, "", "bring back newer disks"
 		if lacksKey {
-			problem = "a key is missing"
+			problem, first = "a key is missing", adviceOnKeyring
 		}
 		if mismatch {
-			st.Codes = []health.Code{{Code: health.KeyringMismatch}}
+			st.Codes, first = []health.Code{{Code: health.KeyringMismatch, Next: "its remedy"}}, "its remedy"
 		}
-		r := &Run{Out: io.Discard, AcceptMissingKeys: accepted}
+		if accepted {
+			first = "bring back newer disks"
+		}
+		var out strings.Builder
+		r := &Run{Out: &out, AcceptMissingKeys: accepted}
 		outcome, next := r.conclude(&Report{Check: wire.Count{RowsChecked: true, Lost: 1}}, st, problem)
-		keyringFirst := strings.HasPrefix(next, "put this cluster's newest keyring back")
-		if outcome != ObjectsUnreadable || keyringFirst != ((lacksKey || mismatch) && !accepted) || !strings.Contains(next, "write these objects again") {
-			t.Errorf("flags %03b: %s, next %q", flags, outcome, next)
+		named := strings.Contains(out.String(), "Problem: ")
+		if outcome != ObjectsUnreadable || !strings.HasPrefix(next, first) || !strings.Contains(next, "write these objects again") || named != (lacksKey || mismatch) {
+			t.Errorf("flags %03b: %s, next %q, after %q", flags, outcome, next, &out)
 		}
 	}
 }
