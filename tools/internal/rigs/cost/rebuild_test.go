@@ -3,6 +3,7 @@
 package cost
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -120,8 +121,9 @@ func (h *hardDisks) replace(poll time.Duration, whileFailed func()) (r rebuilt) 
 		if atTenth && written.IsZero() {
 			written = at
 		}
-		if atTenth && st.Moves != nil && (float64(st.Moves.BytesDone) >= lost/10 || at.Sub(written) >= reportLagMax) {
-			tenth, r.estimate = at, time.Duration(st.Moves.SecondsLeft)*time.Second
+		moves := cmp.Or(st.Moves, &health.Progress{})
+		if atTenth && (float64(moves.BytesDone) >= lost/10 || at.Sub(written) >= reportLagMax) {
+			tenth, r.estimate = at, time.Duration(moves.SecondsLeft)*time.Second
 		}
 		if st.Verdict == health.Healthy && st.Moves == nil {
 			r.healthy, r.left = time.Since(began), time.Since(tenth)
