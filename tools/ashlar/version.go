@@ -11,7 +11,7 @@ import (
 
 // version is the one source of all version numbers. Between releases, tools/package adds the
 // commit to it (-ldflags "-X main.version=…").
-var version = "6.0.0-dev"
+var version = "7.0.0-dev"
 
 func versionCommand() *cobra.Command {
 	return &cobra.Command{
