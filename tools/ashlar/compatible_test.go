@@ -19,7 +19,7 @@ import (
 var writeSurface = flag.String("surface.write", "", "write the commands, flags and configuration keys to this file, as the baseline of a release")
 
 // releasedSurfaces list what each release offers, one item in a line.
-var releasedSurfaces = []string{"testdata/version-2.txt", "testdata/version-3.txt", "testdata/version-4.txt", "testdata/version-5.txt"}
+var releasedSurfaces = []string{"testdata/version-2.txt", "testdata/version-3.txt", "testdata/version-4.txt", "testdata/version-5.txt", "testdata/version-6.txt"}
 
 // TestReleasedSurfaceIsKept fails when a command, flag or configuration key of a release is gone.
 func TestReleasedSurfaceIsKept(t *testing.T) {

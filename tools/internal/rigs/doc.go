@@ -8,7 +8,6 @@
 //   - manybuckets measures how memory grows with the number of buckets.
 //   - manual runs the examples that pages reads from the manual, and reference generates reference pages.
 //   - campaigns is the release check, and mutation measures the tests. Both run them with testrun.
-//   - declarations records and checks the exported Go names.
 //
 // docs/internals/testing.md says how to run them.
 package rigs
