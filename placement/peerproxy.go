@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"go.etcd.io/etcd/server/v3/embed"
 
+	"ashlar/internal/secrets"
 	"ashlar/placement/wire"
 )
 
@@ -50,7 +51,7 @@ func peerTLS(id *wire.Identity) transport.TLSInfo {
 		return transport.TLSInfo{}
 	}
 	return transport.TLSInfo{
-		CertFile: filepath.Join(id.Dir(), wire.CertificateFile), KeyFile: filepath.Join(id.Dir(), wire.KeyFile),
+		CertFile: filepath.Join(id.Dir(), wire.CertificateFile), KeyFile: secrets.PlainPath(filepath.Join(id.Dir(), wire.KeyFile)),
 		TrustedCAFile: filepath.Join(id.Dir(), wire.AuthorityFile), ClientCertAuth: true,
 		ServerName: wire.PeerName, AllowedHostnames: []string{wire.PeerName}, SkipClientSANVerify: true,
 	}

@@ -34,6 +34,7 @@ import (
 	"unicode"
 
 	"ashlar"
+	"ashlar/internal/secrets"
 	"ashlar/placement/wire"
 )
 
@@ -85,7 +86,7 @@ func OpenAuthority(dir string) (*Authority, error) {
 	fail := func(err error) (*Authority, error) {
 		return nil, ashlar.E("pki: authority", path, ashlar.Invalid, err)
 	}
-	b, err := os.ReadFile(path)
+	b, err := secrets.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, ashlar.E("pki: authority", "", ashlar.NotFound, fmt.Errorf("%s is missing: it is on the placement members", path))
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/secrets"
 	"ashlar/placement/wire"
 )
 
@@ -54,7 +55,14 @@ func (f Files) Save(dir string, replace bool) error {
 		if file.text == nil {
 			continue
 		}
-		if err := ashlar.WriteFile(filepath.Join(dir, file.name), file.text, file.mode); err != nil {
+		path, text, err := filepath.Join(dir, file.name), file.text, error(nil)
+		if file.mode == 0o600 {
+			text, err = secrets.Seal(path, text)
+		}
+		if err == nil {
+			err = ashlar.WriteFile(path, text, file.mode)
+		}
+		if err != nil {
 			return ashlar.E(op, dir, ashlar.Invalid, err)
 		}
 	}

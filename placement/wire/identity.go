@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/secrets"
 )
 
 // The files of an identity. AuthorityKeyFile is only on placement members.
@@ -199,7 +200,7 @@ func (id *Identity) load() (*held, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: `ashlar cert join` makes the files of a server", err)
 	}
-	if h.pair, err = tls.LoadX509KeyPair(id.file(CertificateFile), id.file(KeyFile)); err != nil {
+	if h.pair, err = id.loadPair(); err != nil {
 		return nil, fmt.Errorf("%s and %s: %w", id.file(CertificateFile), id.file(KeyFile), err)
 	}
 	if h.self, err = SubjectOf(h.pair.Leaf); err != nil {
@@ -222,6 +223,15 @@ func (id *Identity) load() (*held, error) {
 		}
 	}
 	return h, nil
+}
+
+func (id *Identity) loadPair() (tls.Certificate, error) {
+	cert, errCert := os.ReadFile(id.file(CertificateFile))
+	key, errKey := secrets.ReadFile(id.file(KeyFile))
+	if err := cmp.Or(errCert, errKey); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
 }
 
 // ParseCertificates reads the certificates of a PEM file, at least one.

@@ -7,7 +7,8 @@
 // the file and what to do.
 //
 // A file that is named credential:NAME is the one that the service manager opened for the
-// service under that name; see systemd-creds(1). Nobody else can read it.
+// service under that name; see systemd-creds(1). Nobody else can read it. In a container,
+// memory:NAME is a secret from the environment, and a file may be sealed; see package secrets.
 package textfile
 
 import (
@@ -20,6 +21,8 @@ import (
 	"path/filepath"
 	"strings"
 	"unicode/utf16"
+
+	"ashlar/internal/secrets"
 )
 
 var errNoText = errors.New("this is no text file: save it as UTF-8")
@@ -31,7 +34,7 @@ func Read(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := os.ReadFile(place)
+	b, err := secrets.ReadFile(place)
 	if err != nil {
 		return nil, err
 	}
@@ -54,8 +57,11 @@ func Secret(path string) (string, error) {
 	return string(b), nil
 }
 
-// Path returns where a file is that may be named credential:NAME.
+// Path returns where a file is that may be named credential:NAME or memory:NAME.
 func Path(path string) (string, error) {
+	if name, ok := strings.CutPrefix(path, secrets.InMemory); ok {
+		return secrets.Path(name)
+	}
 	name, ok := strings.CutPrefix(path, "credential:")
 	if !ok {
 		return path, nil

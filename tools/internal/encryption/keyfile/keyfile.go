@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/secrets"
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/textfile"
 	"ashlar/tools/internal/cli/exit"
@@ -44,6 +45,9 @@ func Edit(name string, change func([]byte) ([]byte, error)) error {
 	text, err := textfile.Read(path)
 	if err == nil {
 		text, err = change(text)
+	}
+	if err == nil {
+		text, err = secrets.Seal(path, text)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
