@@ -109,6 +109,7 @@ func (d *disks) repairLabel(s *slot, disk *diskmgr.Disk) {
 		d.log.Warn("label not repaired", "disk", s.name, "error", err)
 		return
 	}
+	d.readKeys(s, disk)                            // they lie beside the label
 	after, _ := disk.CheckLabel()                  // the next probe handles its error
 	s.labels.Lost = min(s.labels.Lost, after.Lost) // a copy that stays wrong is not counted again
 }

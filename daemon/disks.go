@@ -61,6 +61,7 @@ type disks struct {
 	maps        func() *topology.Map
 	configured  func() []string // see Options.Disks
 	delay       diskfaults.MachineDelay
+	beatNow     func() // sends a heartbeat early; nil in tests
 
 	// For tests: nothing is looked at on a schedule, and when the kernel is listened to.
 	eventsOnly bool
@@ -118,6 +119,7 @@ type slot struct {
 	last    client.Disk           // the newest report of the disk while it served
 	smart   placehealth.DiskSmart // what the disk said of itself at the last look
 	drive   placehealth.Drive     // the device that it was last opened on
+	keys    slotKeys
 
 	counters             diskhealth.Counters // of the monitor, at the last heartbeat
 	latency              recentLatency
@@ -162,6 +164,7 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 	var wal *segment.Log
 	if err == nil {
 		d.resumeFaults(s, disk)
+		d.readKeys(s, disk)
 		wal, err = d.openLog(ctx, s, disk)
 	}
 	var where string

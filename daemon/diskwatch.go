@@ -67,6 +67,7 @@ func (d *disks) watch(ctx context.Context, s *slot) {
 				probedAt, s.probed = tick, plugs
 			}
 			d.updateMode(ctx, s, disk, wal, off || due && !d.resting(s, disk))
+			d.keepKeys(s, disk)
 		}
 		d.saveFaults(s)
 		idleSince = time.Now()

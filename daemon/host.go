@@ -275,7 +275,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	h.orphans, h.leftover = orphan.New(search), h.searchLeftovers(search)
 	for {
 		h.disks = &disks{cfg: &h.cfg, cluster: m.Cluster, clusterName: m.Name, pieces: pieces, scrub: h.scrub, roll: h.roll, mover: h.mover, missing: h.forgotten, log: h.log, status: opt.Status, machine: h.machine, maps: h.place.Map}
-		h.disks.configured = opt.Disks
+		h.disks.configured, h.disks.beatNow = opt.Disks, h.place.BeatNow
 		h.disks.opening.all = m.Restore.Importing
 		if h.machine.OpenDisks != nil {
 			h.machine.OpenDisks(DiskSet{h.disks})
@@ -369,7 +369,7 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 				r.UnreadableStripes, r.UnreadableObjects = st.Unreadable, st.Objects
 				r.UnreadableIDs, r.RepairCheckEpoch = st.UnreadableIDs, st.CheckEpoch
 			}
-			r.Moves, r.Check = h.moves(), h.checks()
+			r.Moves, r.Check, r.Keys = h.moves(), h.checks(), h.reportKeys()
 			r.StateDir, r.Lagging = h.state.Usage(), h.registry.Lagging()
 			if shards := h.metadata.Load(); shards != nil {
 				reportShards(&r, shards)

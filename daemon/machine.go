@@ -13,6 +13,7 @@ import (
 	"ashlar/diskmgr/blockdev"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 	"ashlar/segment"
 )
 
@@ -33,6 +34,8 @@ type Machine struct {
 	OpenDisks func(DiskSet)
 	// Disks reports the state of every disk for a heartbeat.
 	Disks func() []placement.Disk
+	// Keys writes the keys of the cluster map to those disks, and reports what they have.
+	Keys func(topology.DiskKeys) topology.DiskKeys
 	// Device returns what serves the I/O of a file that Config.Disks names. It is called whenever the
 	// file is opened. Config.Dir must then also be a real directory, for the small files about each disk.
 	Device func(path string, file blockdev.IO) blockdev.IO

@@ -26,6 +26,9 @@ func Grow(dev blockdev.IO, l label.Label) error {
 			return err
 		}
 	}
+	if err := label.DropKeysAtEnd(dev, l); err != nil {
+		return err
+	}
 	if err := dev.Flush(); err != nil {
 		return err
 	}

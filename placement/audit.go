@@ -34,7 +34,7 @@ const (
 )
 
 // unaudited are the calls that change nothing, or by which services report and renew. Any other is recorded.
-var unaudited = strings.Fields("Heartbeat Status Ping Shards Hosts History Join Plan Moves Renew OkToStop Members CollectAudit ReadMark AlertStatus ShareAlerts RelayAlert")
+var unaudited = strings.Fields("Heartbeat Status Ping Shards Hosts History Join Plan Moves Renew OkToStop Members CollectAudit ReadMark AlertStatus ShareAlerts RelayAlert SetDiskKeys")
 
 // command is the audit record of a call, in the format of s3gw/audit. Its methods accept nil.
 type command struct {

@@ -19,6 +19,7 @@ import (
 //	5       "format 5 "  version 3 and later
 //	6       "format 6 "  version 4 and later
 //	7       "format 7 "  version 5 and later
+//	8       "format 8 "  version 7 and later
 var claimFormats = map[int]struct{ prefix, remedy string }{
 	topology.FormatMoves: {changesPrefix, "version 1 cannot use this cluster map: start a newer release, " +
 		"let moves finish, resume them, set their budget to the default, and cancel drains"},
@@ -29,6 +30,7 @@ var claimFormats = map[int]struct{ prefix, remedy string }{
 	topology.FormatClasses:    {"format 5 ", "versions 1 and 2 cannot use this cluster map: start a newer release"},
 	topology.FormatGeneration: {"format 6 ", "versions 1 to 3 cannot use this cluster map: start a newer release"},
 	topology.FormatStored:     {"format 7 ", "versions 1 to 4 would misread the metadata of this cluster: start a newer release"},
+	topology.FormatKeys:       {"format 8 ", "versions 1 to 6 cannot read the data disks of this cluster: start a newer release"},
 }
 
 // cutFormat splits a value of keyScheduler into its format and the mandate.

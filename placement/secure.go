@@ -42,6 +42,7 @@ func allRules() wire.Rules {
 	}
 	all["BeginPartitionMoves"] = append(all["BeginPartitionMoves"], wire.RoleGateway)
 	all["RecordFormats"] = []wire.Role{wire.RoleGateway, wire.RoleOperator, wire.RolePlacement}
+	all["SetDiskKeys"] = []wire.Role{wire.RoleGateway, wire.RolePlacement}
 	all["ClearDisk"] = []wire.Role{wire.RoleOperator, wire.RolePlacement}
 	all["SetScrub"] = []wire.Role{wire.RoleOperator, wire.RolePlacement}
 	all["Members"], all["JoinServer"] = wire.Roles, []wire.Role{wire.RoleJoiner}

@@ -343,7 +343,7 @@ func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 	hb.Lagging = wire.Numbers[ashlar.HostID](req.GetLaggingHosts())
 	hb.Outdated, hb.ShardsHeld = wire.Numbers[ashlar.ReplicaID](req.GetOutdatedReplicas()), int(req.GetShardsHeld())
 	hb.ReplicasBelow, hb.KeepBefore = ashlar.ReplicaID(req.GetReplicasBelow()), wire.Time(req.GetKeepBeforeUnixNanos())
-	hb.Comparing = req.GetComparing()
+	hb.Comparing, hb.Keys = req.GetComparing(), wire.ToDiskKeys(req.GetKeys())
 	hb.StoreDamaged, hb.StoreSetAside = req.GetStoreDamaged(), req.GetStoreSetAside()
 	hb.Lost, hb.Leaderless = wire.Numbers[ashlar.ReplicaID](req.GetLostReplicas()), wire.Numbers[ashlar.ReplicaID](req.GetLeaderlessReplicas())
 	return hb, nil

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"context"
+	"time"
 
 	"ashlar/placement/state"
 	"ashlar/placement/topology"
@@ -18,6 +19,17 @@ func (s *service) RecordFormats(ctx context.Context, req *wire.RecordFormatsRequ
 		return hostCommandReply(sched.obeyOperator(ctx, s.record, "", text, func(m *state.Machine) error {
 			m.RecordFormats(formats)
 			return nil
+		}))
+	})
+}
+
+// SetDiskKeys is not audited, because its request has a secret.
+func (s *service) SetDiskKeys(ctx context.Context, req *wire.SetDiskKeysRequest) (*wire.HostOrderReply, error) {
+	const op = "placement: set the keys of the data disks"
+	return atLeader(ctx, s, op, wire.Formats_SetDiskKeys_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
+		keys := wire.ToDiskKeys(req.GetKeys())
+		return hostCommandReply(sched.obeyOperator(ctx, nil, "", "", func(m *state.Machine) error {
+			return m.SetDiskKeys(time.Now(), keys.Version, keys.Sealed, keys.Names)
 		}))
 	})
 }

@@ -110,6 +110,10 @@ type Config struct {
 	RootSecretFile string `toml:"root-secret-file"`
 	// KeyringFile holds the keys of SSE-S3 and SSE-KMS; see ashlar/s3gw/keyring.
 	KeyringFile string `toml:"keyring-file"`
+	// KeyringOnDisks keeps the keyring on the data disks, sealed with the secret in RecoverySecretFile, or without
+	// that with the root secret. Nil means true, unless the keyring is a credential. With Vault it is always off.
+	KeyringOnDisks     *bool  `toml:"keyring-on-disks,omitempty"`
+	RecoverySecretFile string `toml:"recovery-secret-file,omitempty"`
 	// Vault seals the keys of SSE-S3 and SSE-KMS with a server of its own. The keys of
 	// KeyringFile then only open what was sealed with them before.
 	Vault *transit.Config `toml:"vault,omitempty"`

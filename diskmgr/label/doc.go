@@ -18,6 +18,7 @@
 //	D - 1048576       4096              copy 2
 //	D - 524288        4096              copy 3
 //
+// The sealed keys begin 64 KiB after each copy, and take up to 192 KiB.
 // The rest of the two areas is zero at claim and belongs to later versions. The
 // copies are half a MiB apart so that none shares a physical block, an erase
 // block or a careless tool with another: a new GPT overwrites copy 0 at most,
@@ -111,6 +112,23 @@
 //
 // The other bytes are zero. The signature is written after each change of the
 // label. No release needs it to open a disk, and releases 1 to 5 ignore it.
+//
+// # The sealed keys
+//
+// Every disk of an encrypted cluster has four copies of the cluster's sealed keys,
+// whose content s3gw/keyring defines. They are here and not in the log, because
+// they are overwritten in place: a replaced secret then finds nothing to open.
+//
+//	offset  size  meaning
+//	0       8     magic "ASHLARky"
+//	8       4     crc32c of all that follows
+//	12      4     version of this format: 1
+//	16      4     length of the sealed keys
+//	20      8     their version: the highest one wins
+//	28      16    cluster id
+//	44      …     the sealed keys
+//
+// They are written in the order of the label's copies. Releases 1 to 6 ignore them.
 //
 // # Two owners
 //

@@ -9,6 +9,7 @@ import (
 	"ashlar"
 	"ashlar/internal/diskstate"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
 
@@ -111,6 +112,8 @@ type Report struct {
 	StoreDamaged bool
 	// StoreSetAside says that a lost replica was set aside with an earlier, damaged store.
 	StoreSetAside bool
+	// Keys are the sealed keys on its disks. Stored is 0 until all working disks have been given them.
+	Keys topology.DiskKeys
 }
 
 // Shard is the committed configuration of a metadata shard, as its leader knows it.
@@ -258,7 +261,7 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 		StateSize: r.StateDir.Size, StateFree: r.StateDir.Free, StateReserve: r.StateDir.Reserve, ClockUnixNanos: time.Now().UnixNano(),
 		Moves: wire.FromMoves(r.Moves), Service: b.c.describe(), Number: b.number,
 		UnreadableIds: r.UnreadableIDs, Check: wire.FromCheck(r.Check), ShardsHeld: uint32(r.ShardsHeld), ReplicasBelow: uint64(r.ReplicasBelow),
-		Comparing: r.Comparing,
+		Comparing: r.Comparing, Keys: wire.FromDiskKeys(r.Keys),
 	}
 	if !r.KeepBefore.IsZero() {
 		req.KeepBeforeUnixNanos = r.KeepBefore.UnixNano()

@@ -21,3 +21,10 @@ func (c *Client) RecordFormats(ctx context.Context, formats topology.StoredForma
 	}
 	return err
 }
+
+// SetDiskKeys replaces the version keys.Version of the sealed keys on the data disks. The hosts write them
+// afterwards. Asking again is safe. Errors: Stale, Unavailable.
+func (c *Client) SetDiskKeys(ctx context.Context, keys topology.DiskKeys) error {
+	_, _, err := hedge(ctx, c, "placement: set the keys of the data disks", 0, member.SetDiskKeys, &wire.SetDiskKeysRequest{Keys: wire.FromDiskKeys(keys)})
+	return err
+}

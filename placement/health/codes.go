@@ -61,6 +61,7 @@ const (
 	VersionsMixed      = "VERSIONS_MIXED"
 
 	SecretFileProblem    = "SECRET_FILE_PROBLEM"
+	KeysNotOnDisks       = "KEYS_NOT_ON_DISKS"
 	KeyringsDiffer       = "KEYRINGS_DIFFER"
 	RootKeysDiffer       = "ROOT_KEYS_DIFFER"
 	HTTPSCertificateEnds = "HTTPS_CERTIFICATE_ENDS"
@@ -150,6 +151,7 @@ func Names() []string {
 		CertificateEnds,
 		AuthorityEnds,
 		SecretFileProblem,
+		KeysNotOnDisks,
 		KeyringsDiffer,
 		RootKeysDiffer,
 		HTTPSCertificateEnds,
@@ -215,6 +217,7 @@ func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared []machine, l
 	r.machines(shared)
 	r.tables()
 	r.gateways()
+	r.diskKeys()
 	r.partitions()
 	r.checks()
 	r.jobs()

@@ -35,6 +35,9 @@ type GatewayReport struct {
 	Provisioning string
 	// Site is zero unless the cluster is a standby site, or one of two sites that need attention.
 	Site SiteReport
+	// SealsDiskKeys says that it has keys, and keeps topology.DiskKeys current. DiskKeysProblem says why that fails.
+	SealsDiskKeys   bool
+	DiskKeysProblem string
 }
 
 // BucketShard is a metadata shard, and a bucket that has a partition on it.
@@ -102,6 +105,20 @@ func (r *raiser) keyrings() {
 		r.add(KeyringMismatch, s.String(), "add the cluster's keys to keyring-file on "+s.Name+", and save any line that you replace; ashlar keyring status shows what needs each key; "+
 			"if a key is lost permanently, ashlar keyring forget --accept-lost-key KEY", "Gateway %s is not ready and rejects writes: %s.", s.Name, oneLine(s.Gateway.KeyringMismatch))
 	})
+}
+
+// diskKeys raises that the data disks lack keys which a recovery would need. During an upgrade, they get
+// them only once all services can use them.
+func (r *raiser) diskKeys() {
+	all := slices.DeleteFunc(gatewaysOf(r.f.Services), func(s Service) bool { return !s.Gateway.SealsDiskKeys || s.Gateway.KeyringMismatch != "" })
+	older := slices.ContainsFunc(r.f.Services, func(s Service) bool { return s.FeatureLevel() < topology.Level7 })
+	if i := slices.IndexFunc(all, func(s Service) bool { return s.Gateway.DiskKeysProblem != "" }); i >= 0 {
+		r.add(KeysNotOnDisks, "", "correct the cause, and keep the keyring and the previous root secret until then",
+			"The data disks lack the current keys of gateway %s: %s.", all[i].Name, oneLine(all[i].Gateway.DiskKeysProblem))
+	} else if len(all) > 0 && !older && r.m.Formed() && r.m.Keys.Stored == 0 {
+		r.add(KeysNotOnDisks, "", "start the hosts and placement members that are offline, or else wait a few seconds",
+			"The data disks do not have the sealed keys yet, so a recovery would need a copy of the keyring.")
+	}
 }
 
 // gateways raises the differences between the gateways' secrets, and their expiring certificates.

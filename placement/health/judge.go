@@ -92,7 +92,7 @@ func (st *Status) followCodes() {
 	switch {
 	case st.noGatewayHasKeys():
 		st.Verdict = Unavailable
-	case st.raises(ServiceTooOld, StateDirFull, KeyringMismatch, NoGateway, SecretFileProblem, RootKeysDiffer, HostsShareMachine, RecoveryUnfinished, SiteNoPrimary, SiteNotJoined) && slices.Contains([]Verdict{Healthy, Repairing, IsNearFull}, st.Verdict):
+	case st.raises(ServiceTooOld, StateDirFull, KeyringMismatch, NoGateway, SecretFileProblem, KeysNotOnDisks, RootKeysDiffer, HostsShareMachine, RecoveryUnfinished, SiteNoPrimary, SiteNotJoined) && slices.Contains([]Verdict{Healthy, Repairing, IsNearFull}, st.Verdict):
 		st.Verdict = Degraded
 	}
 }

@@ -80,6 +80,7 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 	s.progress.hear(now, h.ID, hb.Boot, hb.Moves)
 	s.hearShards(now, h.ID, mem, hb)
 	all := s.takeDisks(now, h.ID, mem, hb)
+	s.hearKeys(mem, hb.Keys)
 	s.form(now)
 	return Answer{Host: h.ID, NeedFull: !mem.full || !all, Check: s.hearCheck(mem, hb)}, nil
 }

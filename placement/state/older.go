@@ -149,6 +149,7 @@ func (s *Machine) catchUp(now time.Time, saved *topology.Map) {
 	m := s.edit()
 	m.PartitionsMoved, m.Stored = m.PartitionsMoved || saved.PartitionsMoved, m.Stored|saved.Stored
 	m.HadGateway = m.HadGateway || saved.HadGateway
+	m.Keys.Names = cmp.Or(m.Keys.Names, saved.Keys.Names)
 	s.raiseGeneration(saved.Generation)
 	for _, r := range saved.Revoked {
 		s.Revoke(r.Until, r.Role, r.Name)

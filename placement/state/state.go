@@ -175,6 +175,8 @@ type Heartbeat struct {
 	Check *health.Check
 	// Certified is the name in the host's certificate, empty if it is not known.
 	Certified string
+	// Keys are the sealed keys on its disks. Stored is 0 until all working disks have been given them.
+	Keys topology.DiskKeys
 }
 
 // Disk is the report of one disk.
@@ -297,6 +299,7 @@ type heard struct {
 	replicasBelow  ashlar.ReplicaID
 	moves          *health.Moves
 	service        health.Service
+	keysStored     uint64
 	// repairingSince is when its repair queue last began to fill.
 	repairingSince time.Time
 	// checkSteps, consistency and comparison are from its last health.Check.

@@ -23,10 +23,15 @@ const (
 	// FormatStored is that of a map whose Map.Stored rules out version 4. A leader of that
 	// version would drop the field, and admit them.
 	FormatStored = 7
+	// FormatKeys is that of a map whose Map.Stored rules out version 6, which would drop Map.Keys.
+	FormatKeys = 8
 )
 
 // LeaderFormat returns the format that a placement member must know to change this map.
 func (m *Map) LeaderFormat() int {
+	if m.Stored.GatewayLevelMin() >= Level7 {
+		return FormatKeys
+	}
 	if m.Stored.GatewayLevelMin() >= Level5 {
 		return FormatStored
 	}
@@ -36,7 +41,7 @@ func (m *Map) LeaderFormat() int {
 	return m.Format()
 }
 
-// Format is LeaderFormat without FormatGeneration and FormatStored, which say nothing about other features.
+// Format is LeaderFormat without the formats from FormatGeneration on, which say nothing about other features.
 func (m *Map) Format() int {
 	switch {
 	case m.usesFormat5():

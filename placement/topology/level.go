@@ -21,10 +21,12 @@ const (
 	Level5 Level = 5
 	// Level6 reports the state of each disk, and reads from failed disks that still respond.
 	Level6 Level = 6
+	// Level7 keeps sealed keys on the data disks, and hides names there.
+	Level7 Level = 7
 )
 
 // CurrentLevel returns the level of this build.
-func CurrentLevel() Level { return Level6 }
+func CurrentLevel() Level { return Level7 }
 
 // Supports reports whether all placement members, all hosts that are not marked out, and all
 // running gateways are known to have at least this level.
@@ -55,8 +57,10 @@ func (m *Map) MemberLevelMin() Level {
 		return Level3
 	case FormatGeneration:
 		return Level4
+	case FormatStored:
+		return Level5
 	}
-	return Level5
+	return Level7
 }
 
 // HostLevelMin returns the level below which a host is rejected.

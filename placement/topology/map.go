@@ -325,6 +325,8 @@ type Map struct {
 	// Stored are the formats in the metadata that rule out older releases. A leader of version 4
 	// drops them, and the gateways record them again.
 	Stored StoredFormats
+	// Keys has a secret, and must not be printed.
+	Keys DiskKeys `json:"-"`
 }
 
 // Restore says how a map that came from a backup stands.

@@ -28,6 +28,8 @@ const (
 	StoresSpreadUsage
 	// StoresMerges: an empty partition of a bucket has merged into another.
 	StoresMerges
+	// StoresHiddenNames: the journal and the record headers on the data disks may be encrypted.
+	StoresHiddenNames
 )
 
 // storedFormats says who must understand each format. Gateways must understand all.
@@ -47,6 +49,7 @@ var storedFormats = []struct {
 	{StoresCompression, "buckets with compression", Level5, true},
 	{StoresSpreadUsage, "usage counts on several shards", Level5, false},
 	{StoresMerges, "partitions that have merged", Level5, true},
+	{StoresHiddenNames, "encrypted names on the data disks", Level7, true},
 }
 
 // String names the formats for people.

@@ -21,7 +21,7 @@ func FromMap(m *topology.Map) *Map {
 		HadGateway: m.HadGateway, GatewaysOffline: m.GatewaysOffline,
 		Hosts: fromHosts(m), Revoked: fromRevoked(m.Revoked), PartitionsMove: m.PartitionsMove, PartitionsMoved: m.PartitionsMoved, Tables: fromTables(m),
 		Level: uint32(m.Level), LevelSince: uint64(m.LevelSince), StoredFormats: uint32(m.Stored), Revised: uint64(m.Revised), CheckDue: m.CheckDue,
-		LostShard: uint32(m.LostShard), PartitionClosed: m.PartitionClosed,
+		LostShard: uint32(m.LostShard), PartitionClosed: m.PartitionClosed, Keys: FromDiskKeys(m.Keys),
 		Disks:  make([]*Disk, len(m.Disks)),
 		Groups: make([]*Group, len(m.Groups)),
 		Shards: make([]*Shard, len(m.Shards)),
@@ -91,7 +91,7 @@ func toMap(w *Map) (*topology.Map, error) {
 		HadGateway: w.GetHadGateway(), GatewaysOffline: w.GetGatewaysOffline(),
 		PartitionsMove: w.GetPartitionsMove(), PartitionsMoved: w.GetPartitionsMoved(), Level: topology.Level(w.GetLevel()),
 		LevelSince: ashlar.Epoch(w.GetLevelSince()), Stored: topology.StoredFormats(w.GetStoredFormats()), CheckDue: w.GetCheckDue(),
-		LostShard: ashlar.ShardID(w.GetLostShard()), PartitionClosed: w.GetPartitionClosed(),
+		LostShard: ashlar.ShardID(w.GetLostShard()), PartitionClosed: w.GetPartitionClosed(), Keys: ToDiskKeys(w.GetKeys()),
 	}
 	if c := w.GetInherited(); c != nil {
 		m.Inherited = topology.Counters{

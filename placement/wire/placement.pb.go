@@ -572,6 +572,8 @@ type HeartbeatRequest struct {
 	StoreDamaged bool `protobuf:"varint,75,opt,name=store_damaged,json=storeDamaged,proto3" json:"store_damaged,omitempty"`
 	// A lost replica was set aside with an earlier, damaged store. False from versions 1 to 5.
 	StoreSetAside bool `protobuf:"varint,76,opt,name=store_set_aside,json=storeSetAside,proto3" json:"store_set_aside,omitempty"`
+	// What its disks have. Sealed is set only if it is newer than the host's map.
+	Keys          *DiskKeys `protobuf:"bytes,77,opt,name=keys,proto3" json:"keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -893,6 +895,13 @@ func (x *HeartbeatRequest) GetStoreSetAside() bool {
 	return false
 }
 
+func (x *HeartbeatRequest) GetKeys() *DiskKeys {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
 // Service is what a service says of itself.
 type Service struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1066,6 +1075,8 @@ type GatewayReport struct {
 	SiteNoPrimary      string                 `protobuf:"bytes,21,opt,name=site_no_primary,json=siteNoPrimary,proto3" json:"site_no_primary,omitempty"`
 	SiteNotReady       string                 `protobuf:"bytes,22,opt,name=site_not_ready,json=siteNotReady,proto3" json:"site_not_ready,omitempty"`
 	SiteNotJoined      bool                   `protobuf:"varint,23,opt,name=site_not_joined,json=siteNotJoined,proto3" json:"site_not_joined,omitempty"`
+	SealsDiskKeys      bool                   `protobuf:"varint,24,opt,name=seals_disk_keys,json=sealsDiskKeys,proto3" json:"seals_disk_keys,omitempty"`
+	DiskKeysProblem    string                 `protobuf:"bytes,25,opt,name=disk_keys_problem,json=diskKeysProblem,proto3" json:"disk_keys_problem,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1224,6 +1235,20 @@ func (x *GatewayReport) GetSiteNotJoined() bool {
 		return x.SiteNotJoined
 	}
 	return false
+}
+
+func (x *GatewayReport) GetSealsDiskKeys() bool {
+	if x != nil {
+		return x.SealsDiskKeys
+	}
+	return false
+}
+
+func (x *GatewayReport) GetDiskKeysProblem() string {
+	if x != nil {
+		return x.DiskKeysProblem
+	}
+	return ""
 }
 
 // Term is the time in which a certificate is good.
@@ -5852,6 +5877,7 @@ type Map struct {
 	Inherited       *MapCounters `protobuf:"bytes,55,opt,name=inherited,proto3" json:"inherited,omitempty"`
 	LostShard       uint32       `protobuf:"varint,57,opt,name=lost_shard,json=lostShard,proto3" json:"lost_shard,omitempty"`
 	PartitionClosed bool         `protobuf:"varint,58,opt,name=partition_closed,json=partitionClosed,proto3" json:"partition_closed,omitempty"`
+	Keys            *DiskKeys    `protobuf:"bytes,61,opt,name=keys,proto3" json:"keys,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -6068,6 +6094,135 @@ func (x *Map) GetPartitionClosed() bool {
 	return false
 }
 
+func (x *Map) GetKeys() *DiskKeys {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+// DiskKeys is a topology.DiskKeys.
+type DiskKeys struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Sealed        []byte                 `protobuf:"bytes,2,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	Stored        uint64                 `protobuf:"varint,3,opt,name=stored,proto3" json:"stored,omitempty"`
+	Names         []byte                 `protobuf:"bytes,4,opt,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiskKeys) Reset() {
+	*x = DiskKeys{}
+	mi := &file_placement_proto_msgTypes[80]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiskKeys) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiskKeys) ProtoMessage() {}
+
+func (x *DiskKeys) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[80]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiskKeys.ProtoReflect.Descriptor instead.
+func (*DiskKeys) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{80}
+}
+
+func (x *DiskKeys) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *DiskKeys) GetSealed() []byte {
+	if x != nil {
+		return x.Sealed
+	}
+	return nil
+}
+
+func (x *DiskKeys) GetStored() uint64 {
+	if x != nil {
+		return x.Stored
+	}
+	return 0
+}
+
+func (x *DiskKeys) GetNames() []byte {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+type SetDiskKeysRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Forwarded bool                   `protobuf:"varint,1,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
+	// Its version is the one that is replaced.
+	Keys          *DiskKeys `protobuf:"bytes,2,opt,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetDiskKeysRequest) Reset() {
+	*x = SetDiskKeysRequest{}
+	mi := &file_placement_proto_msgTypes[81]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetDiskKeysRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetDiskKeysRequest) ProtoMessage() {}
+
+func (x *SetDiskKeysRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[81]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetDiskKeysRequest.ProtoReflect.Descriptor instead.
+func (*SetDiskKeysRequest) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{81}
+}
+
+func (x *SetDiskKeysRequest) GetForwarded() bool {
+	if x != nil {
+		return x.Forwarded
+	}
+	return false
+}
+
+func (x *SetDiskKeysRequest) GetKeys() *DiskKeys {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
 // MapCounters is a topology.Counters.
 type MapCounters struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6081,7 +6236,7 @@ type MapCounters struct {
 
 func (x *MapCounters) Reset() {
 	*x = MapCounters{}
-	mi := &file_placement_proto_msgTypes[80]
+	mi := &file_placement_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6093,7 +6248,7 @@ func (x *MapCounters) String() string {
 func (*MapCounters) ProtoMessage() {}
 
 func (x *MapCounters) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[80]
+	mi := &file_placement_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6106,7 +6261,7 @@ func (x *MapCounters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapCounters.ProtoReflect.Descriptor instead.
 func (*MapCounters) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{80}
+	return file_placement_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *MapCounters) GetGroups() uint32 {
@@ -6154,7 +6309,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_placement_proto_msgTypes[81]
+	mi := &file_placement_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6166,7 +6321,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[81]
+	mi := &file_placement_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6179,7 +6334,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{81}
+	return file_placement_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Table) GetClass() string {
@@ -6248,7 +6403,7 @@ type FormerCode struct {
 
 func (x *FormerCode) Reset() {
 	*x = FormerCode{}
-	mi := &file_placement_proto_msgTypes[82]
+	mi := &file_placement_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6260,7 +6415,7 @@ func (x *FormerCode) String() string {
 func (*FormerCode) ProtoMessage() {}
 
 func (x *FormerCode) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[82]
+	mi := &file_placement_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6273,7 +6428,7 @@ func (x *FormerCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerCode.ProtoReflect.Descriptor instead.
 func (*FormerCode) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{82}
+	return file_placement_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *FormerCode) GetCode() string {
@@ -6310,7 +6465,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_placement_proto_msgTypes[83]
+	mi := &file_placement_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6322,7 +6477,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[83]
+	mi := &file_placement_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6335,7 +6490,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{83}
+	return file_placement_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Restore) GetBackup() []byte {
@@ -6414,7 +6569,7 @@ type Unfinished struct {
 
 func (x *Unfinished) Reset() {
 	*x = Unfinished{}
-	mi := &file_placement_proto_msgTypes[84]
+	mi := &file_placement_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6426,7 +6581,7 @@ func (x *Unfinished) String() string {
 func (*Unfinished) ProtoMessage() {}
 
 func (x *Unfinished) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[84]
+	mi := &file_placement_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6439,7 +6594,7 @@ func (x *Unfinished) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unfinished.ProtoReflect.Descriptor instead.
 func (*Unfinished) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{84}
+	return file_placement_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Unfinished) GetId() []byte {
@@ -6490,7 +6645,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_placement_proto_msgTypes[85]
+	mi := &file_placement_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6502,7 +6657,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[85]
+	mi := &file_placement_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6515,7 +6670,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{85}
+	return file_placement_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Settings) GetLarge() string {
@@ -6609,7 +6764,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_placement_proto_msgTypes[86]
+	mi := &file_placement_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6621,7 +6776,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[86]
+	mi := &file_placement_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6634,7 +6789,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{86}
+	return file_placement_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Revocation) GetRole() string {
@@ -6685,7 +6840,7 @@ type Host struct {
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_placement_proto_msgTypes[87]
+	mi := &file_placement_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6697,7 +6852,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[87]
+	mi := &file_placement_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6710,7 +6865,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{87}
+	return file_placement_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Host) GetId() uint32 {
@@ -6848,7 +7003,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_placement_proto_msgTypes[88]
+	mi := &file_placement_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6860,7 +7015,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[88]
+	mi := &file_placement_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6873,7 +7028,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{88}
+	return file_placement_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Disk) GetId() []byte {
@@ -7049,7 +7204,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_placement_proto_msgTypes[89]
+	mi := &file_placement_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7061,7 +7216,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[89]
+	mi := &file_placement_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7074,7 +7229,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{89}
+	return file_placement_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Group) GetDisks() []uint32 {
@@ -7114,7 +7269,7 @@ type Fill struct {
 
 func (x *Fill) Reset() {
 	*x = Fill{}
-	mi := &file_placement_proto_msgTypes[90]
+	mi := &file_placement_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7126,7 +7281,7 @@ func (x *Fill) String() string {
 func (*Fill) ProtoMessage() {}
 
 func (x *Fill) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[90]
+	mi := &file_placement_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7139,7 +7294,7 @@ func (x *Fill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fill.ProtoReflect.Descriptor instead.
 func (*Fill) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{90}
+	return file_placement_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Fill) GetPosition() uint32 {
@@ -7207,7 +7362,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_placement_proto_msgTypes[91]
+	mi := &file_placement_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7219,7 +7374,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[91]
+	mi := &file_placement_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7232,7 +7387,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{91}
+	return file_placement_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Shard) GetReplicas() []*Replica {
@@ -7322,7 +7477,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_placement_proto_msgTypes[92]
+	mi := &file_placement_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7334,7 +7489,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[92]
+	mi := &file_placement_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7347,7 +7502,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{92}
+	return file_placement_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -7376,7 +7531,7 @@ type EnrollRequest struct {
 
 func (x *EnrollRequest) Reset() {
 	*x = EnrollRequest{}
-	mi := &file_placement_proto_msgTypes[93]
+	mi := &file_placement_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7388,7 +7543,7 @@ func (x *EnrollRequest) String() string {
 func (*EnrollRequest) ProtoMessage() {}
 
 func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[93]
+	mi := &file_placement_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7401,7 +7556,7 @@ func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
 func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{93}
+	return file_placement_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *EnrollRequest) GetName() string {
@@ -7426,7 +7581,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_placement_proto_msgTypes[94]
+	mi := &file_placement_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7438,7 +7593,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[94]
+	mi := &file_placement_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7451,7 +7606,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{94}
+	return file_placement_proto_rawDescGZIP(), []int{96}
 }
 
 type CertificateReply struct {
@@ -7467,7 +7622,7 @@ type CertificateReply struct {
 
 func (x *CertificateReply) Reset() {
 	*x = CertificateReply{}
-	mi := &file_placement_proto_msgTypes[95]
+	mi := &file_placement_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7479,7 +7634,7 @@ func (x *CertificateReply) String() string {
 func (*CertificateReply) ProtoMessage() {}
 
 func (x *CertificateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[95]
+	mi := &file_placement_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7492,7 +7647,7 @@ func (x *CertificateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateReply.ProtoReflect.Descriptor instead.
 func (*CertificateReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{95}
+	return file_placement_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *CertificateReply) GetCertificate() []byte {
@@ -7527,7 +7682,7 @@ type ClearDiskRequest struct {
 
 func (x *ClearDiskRequest) Reset() {
 	*x = ClearDiskRequest{}
-	mi := &file_placement_proto_msgTypes[96]
+	mi := &file_placement_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7539,7 +7694,7 @@ func (x *ClearDiskRequest) String() string {
 func (*ClearDiskRequest) ProtoMessage() {}
 
 func (x *ClearDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[96]
+	mi := &file_placement_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7552,7 +7707,7 @@ func (x *ClearDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClearDiskRequest.ProtoReflect.Descriptor instead.
 func (*ClearDiskRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{96}
+	return file_placement_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ClearDiskRequest) GetDisk() uint32 {
@@ -7609,7 +7764,7 @@ const file_placement_proto_rawDesc = "" +
 	"\fservers_left\x18\x06 \x01(\rR\vserversLeft\x1af\n" +
 	"\x11CertificatesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12;\n" +
-	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\xfc\v\n" +
+	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\xaf\f\n" +
 	"\x10HeartbeatRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -7656,7 +7811,8 @@ const file_placement_proto_rawDesc = "" +
 	"\x12repair_check_epoch\x18I \x01(\x04R\x10repairCheckEpoch\x12\x1c\n" +
 	"\tcomparing\x18J \x01(\bR\tcomparing\x12#\n" +
 	"\rstore_damaged\x18K \x01(\bR\fstoreDamaged\x12&\n" +
-	"\x0fstore_set_aside\x18L \x01(\bR\rstoreSetAside\"\xeb\x03\n" +
+	"\x0fstore_set_aside\x18L \x01(\bR\rstoreSetAside\x121\n" +
+	"\x04keys\x18M \x01(\v2\x1d.ashlar.placement.v1.DiskKeysR\x04keys\"\xeb\x03\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -7671,7 +7827,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x05level\x18\x10 \x01(\rR\x05level\x12\x18\n" +
 	"\amachine\x18\x11 \x01(\tR\amachine\x12&\n" +
 	"\x0fwaits_for_space\x18\x12 \x01(\bR\rwaitsForSpace\x12#\n" +
-	"\runknown_epoch\x18\x13 \x01(\x04R\funknownEpoch\"\x9b\x05\n" +
+	"\runknown_epoch\x18\x13 \x01(\x04R\funknownEpoch\"\xef\x05\n" +
 	"\rGatewayReport\x12\x18\n" +
 	"\akeyring\x18\x01 \x01(\tR\akeyring\x12\x19\n" +
 	"\broot_key\x18\x02 \x01(\tR\arootKey\x12\x1b\n" +
@@ -7693,7 +7849,9 @@ const file_placement_proto_rawDesc = "" +
 	"\fsite_standby\x18\x14 \x01(\bR\vsiteStandby\x12&\n" +
 	"\x0fsite_no_primary\x18\x15 \x01(\tR\rsiteNoPrimary\x12$\n" +
 	"\x0esite_not_ready\x18\x16 \x01(\tR\fsiteNotReady\x12&\n" +
-	"\x0fsite_not_joined\x18\x17 \x01(\bR\rsiteNotJoined\"X\n" +
+	"\x0fsite_not_joined\x18\x17 \x01(\bR\rsiteNotJoined\x12&\n" +
+	"\x0fseals_disk_keys\x18\x18 \x01(\bR\rsealsDiskKeys\x12*\n" +
+	"\x11disk_keys_problem\x18\x19 \x01(\tR\x0fdiskKeysProblem\"X\n" +
 	"\x04Term\x12&\n" +
 	"\x0ffrom_unix_nanos\x18\x01 \x01(\x03R\rfromUnixNanos\x12(\n" +
 	"\x10until_unix_nanos\x18\x02 \x01(\x03R\x0euntilUnixNanos\"\xcf\x04\n" +
@@ -8053,7 +8211,7 @@ const file_placement_proto_rawDesc = "" +
 	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\x12\x1d\n" +
 	"\n" +
 	"map_format\x18\x14 \x01(\rR\tmapFormat\x128\n" +
-	"\brejected\x18\x15 \x03(\v2\x1c.ashlar.placement.v1.ServiceR\brejected\"\x94\b\n" +
+	"\brejected\x18\x15 \x03(\v2\x1c.ashlar.placement.v1.ServiceR\brejected\"\xc7\b\n" +
 	"\x03Map\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -8086,7 +8244,16 @@ const file_placement_proto_rawDesc = "" +
 	"\tinherited\x187 \x01(\v2 .ashlar.placement.v1.MapCountersR\tinherited\x12\x1d\n" +
 	"\n" +
 	"lost_shard\x189 \x01(\rR\tlostShard\x12)\n" +
-	"\x10partition_closed\x18: \x01(\bR\x0fpartitionClosed\"x\n" +
+	"\x10partition_closed\x18: \x01(\bR\x0fpartitionClosed\x121\n" +
+	"\x04keys\x18= \x01(\v2\x1d.ashlar.placement.v1.DiskKeysR\x04keys\"j\n" +
+	"\bDiskKeys\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x16\n" +
+	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x12\x16\n" +
+	"\x06stored\x18\x03 \x01(\x04R\x06stored\x12\x14\n" +
+	"\x05names\x18\x04 \x01(\fR\x05names\"e\n" +
+	"\x12SetDiskKeysRequest\x12\x1c\n" +
+	"\tforwarded\x18\x01 \x01(\bR\tforwarded\x121\n" +
+	"\x04keys\x18\x02 \x01(\v2\x1d.ashlar.placement.v1.DiskKeysR\x04keys\"x\n" +
 	"\vMapCounters\x12\x16\n" +
 	"\x06groups\x18\x01 \x01(\rR\x06groups\x12!\n" +
 	"\fnext_replica\x18\x02 \x01(\x04R\vnextReplica\x12\x14\n" +
@@ -8261,9 +8428,10 @@ const file_placement_proto_rawDesc = "" +
 	"\bAdoptMap\x12$.ashlar.placement.v1.AdoptMapRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12U\n" +
 	"\bSetClass\x12$.ashlar.placement.v1.SetClassRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12W\n" +
 	"\tSetMedium\x12%.ashlar.placement.v1.SetMediumRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12[\n" +
-	"\vSetSettings\x12'.ashlar.placement.v1.SetSettingsRequest\x1a#.ashlar.placement.v1.HostOrderReply2j\n" +
+	"\vSetSettings\x12'.ashlar.placement.v1.SetSettingsRequest\x1a#.ashlar.placement.v1.HostOrderReply2\xc7\x01\n" +
 	"\aFormats\x12_\n" +
-	"\rRecordFormats\x12).ashlar.placement.v1.RecordFormatsRequest\x1a#.ashlar.placement.v1.HostOrderReply2\xb7\x01\n" +
+	"\rRecordFormats\x12).ashlar.placement.v1.RecordFormatsRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12[\n" +
+	"\vSetDiskKeys\x12'.ashlar.placement.v1.SetDiskKeysRequest\x1a#.ashlar.placement.v1.HostOrderReply2\xb7\x01\n" +
 	"\x05Disks\x12W\n" +
 	"\tClearDisk\x12%.ashlar.placement.v1.ClearDiskRequest\x1a#.ashlar.placement.v1.HostOrderReply\x12U\n" +
 	"\bSetScrub\x12$.ashlar.placement.v1.SetScrubRequest\x1a#.ashlar.placement.v1.HostOrderReply2\xf3\x02\n" +
@@ -8287,7 +8455,7 @@ func file_placement_proto_rawDescGZIP() []byte {
 	return file_placement_proto_rawDescData
 }
 
-var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 100)
+var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 102)
 var file_placement_proto_goTypes = []any{
 	(*MembersRequest)(nil),             // 0: ashlar.placement.v1.MembersRequest
 	(*MembersReply)(nil),               // 1: ashlar.placement.v1.MembersReply
@@ -8369,163 +8537,170 @@ var file_placement_proto_goTypes = []any{
 	(*PingRequest)(nil),                // 77: ashlar.placement.v1.PingRequest
 	(*PingReply)(nil),                  // 78: ashlar.placement.v1.PingReply
 	(*Map)(nil),                        // 79: ashlar.placement.v1.Map
-	(*MapCounters)(nil),                // 80: ashlar.placement.v1.MapCounters
-	(*Table)(nil),                      // 81: ashlar.placement.v1.Table
-	(*FormerCode)(nil),                 // 82: ashlar.placement.v1.FormerCode
-	(*Restore)(nil),                    // 83: ashlar.placement.v1.Restore
-	(*Unfinished)(nil),                 // 84: ashlar.placement.v1.Unfinished
-	(*Settings)(nil),                   // 85: ashlar.placement.v1.Settings
-	(*Revocation)(nil),                 // 86: ashlar.placement.v1.Revocation
-	(*Host)(nil),                       // 87: ashlar.placement.v1.Host
-	(*Disk)(nil),                       // 88: ashlar.placement.v1.Disk
-	(*Group)(nil),                      // 89: ashlar.placement.v1.Group
-	(*Fill)(nil),                       // 90: ashlar.placement.v1.Fill
-	(*Shard)(nil),                      // 91: ashlar.placement.v1.Shard
-	(*Replica)(nil),                    // 92: ashlar.placement.v1.Replica
-	(*EnrollRequest)(nil),              // 93: ashlar.placement.v1.EnrollRequest
-	(*RenewRequest)(nil),               // 94: ashlar.placement.v1.RenewRequest
-	(*CertificateReply)(nil),           // 95: ashlar.placement.v1.CertificateReply
-	(*ClearDiskRequest)(nil),           // 96: ashlar.placement.v1.ClearDiskRequest
-	nil,                                // 97: ashlar.placement.v1.JoinServerRequest.RequestsEntry
-	nil,                                // 98: ashlar.placement.v1.JoinServerReply.CertificatesEntry
-	nil,                                // 99: ashlar.placement.v1.Moves.ListedDisksEntry
+	(*DiskKeys)(nil),                   // 80: ashlar.placement.v1.DiskKeys
+	(*SetDiskKeysRequest)(nil),         // 81: ashlar.placement.v1.SetDiskKeysRequest
+	(*MapCounters)(nil),                // 82: ashlar.placement.v1.MapCounters
+	(*Table)(nil),                      // 83: ashlar.placement.v1.Table
+	(*FormerCode)(nil),                 // 84: ashlar.placement.v1.FormerCode
+	(*Restore)(nil),                    // 85: ashlar.placement.v1.Restore
+	(*Unfinished)(nil),                 // 86: ashlar.placement.v1.Unfinished
+	(*Settings)(nil),                   // 87: ashlar.placement.v1.Settings
+	(*Revocation)(nil),                 // 88: ashlar.placement.v1.Revocation
+	(*Host)(nil),                       // 89: ashlar.placement.v1.Host
+	(*Disk)(nil),                       // 90: ashlar.placement.v1.Disk
+	(*Group)(nil),                      // 91: ashlar.placement.v1.Group
+	(*Fill)(nil),                       // 92: ashlar.placement.v1.Fill
+	(*Shard)(nil),                      // 93: ashlar.placement.v1.Shard
+	(*Replica)(nil),                    // 94: ashlar.placement.v1.Replica
+	(*EnrollRequest)(nil),              // 95: ashlar.placement.v1.EnrollRequest
+	(*RenewRequest)(nil),               // 96: ashlar.placement.v1.RenewRequest
+	(*CertificateReply)(nil),           // 97: ashlar.placement.v1.CertificateReply
+	(*ClearDiskRequest)(nil),           // 98: ashlar.placement.v1.ClearDiskRequest
+	nil,                                // 99: ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	nil,                                // 100: ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	nil,                                // 101: ashlar.placement.v1.Moves.ListedDisksEntry
 }
 var file_placement_proto_depIdxs = []int32{
-	2,  // 0: ashlar.placement.v1.MembersReply.members:type_name -> ashlar.placement.v1.MemberState
-	97, // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
-	98, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
-	2,  // 3: ashlar.placement.v1.JoinServerReply.members:type_name -> ashlar.placement.v1.MemberState
-	24, // 4: ashlar.placement.v1.HeartbeatRequest.disks:type_name -> ashlar.placement.v1.DiskReport
-	19, // 5: ashlar.placement.v1.HeartbeatRequest.shards:type_name -> ashlar.placement.v1.ShardReport
-	18, // 6: ashlar.placement.v1.HeartbeatRequest.repair_survives:type_name -> ashlar.placement.v1.Survival
-	12, // 7: ashlar.placement.v1.HeartbeatRequest.moves:type_name -> ashlar.placement.v1.Moves
-	9,  // 8: ashlar.placement.v1.HeartbeatRequest.service:type_name -> ashlar.placement.v1.Service
-	14, // 9: ashlar.placement.v1.HeartbeatRequest.check:type_name -> ashlar.placement.v1.Check
-	11, // 10: ashlar.placement.v1.Service.certificate:type_name -> ashlar.placement.v1.Term
-	11, // 11: ashlar.placement.v1.Service.authority:type_name -> ashlar.placement.v1.Term
-	10, // 12: ashlar.placement.v1.Service.gateway:type_name -> ashlar.placement.v1.GatewayReport
-	11, // 13: ashlar.placement.v1.GatewayReport.https:type_name -> ashlar.placement.v1.Term
-	17, // 14: ashlar.placement.v1.Moves.filled:type_name -> ashlar.placement.v1.Filled
-	17, // 15: ashlar.placement.v1.Moves.compared:type_name -> ashlar.placement.v1.Filled
-	99, // 16: ashlar.placement.v1.Moves.listed_disks:type_name -> ashlar.placement.v1.Moves.ListedDisksEntry
-	17, // 17: ashlar.placement.v1.Check.filled:type_name -> ashlar.placement.v1.Filled
-	15, // 18: ashlar.placement.v1.Check.stored:type_name -> ashlar.placement.v1.Stored
-	17, // 19: ashlar.placement.v1.CheckRequest.filled:type_name -> ashlar.placement.v1.Filled
-	23, // 20: ashlar.placement.v1.ShardReport.journal:type_name -> ashlar.placement.v1.JournalReport
-	26, // 21: ashlar.placement.v1.DiskReport.scrub:type_name -> ashlar.placement.v1.ScrubReport
-	25, // 22: ashlar.placement.v1.DiskReport.smart:type_name -> ashlar.placement.v1.SmartReport
-	16, // 23: ashlar.placement.v1.HeartbeatReply.check:type_name -> ashlar.placement.v1.CheckRequest
-	9,  // 24: ashlar.placement.v1.WatchRequest.service:type_name -> ashlar.placement.v1.Service
-	79, // 25: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
-	30, // 26: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
-	31, // 27: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
-	79, // 28: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
-	46, // 29: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
-	86, // 30: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
-	84, // 31: ashlar.placement.v1.RecoverShardRequest.unfinished:type_name -> ashlar.placement.v1.Unfinished
-	79, // 32: ashlar.placement.v1.AdoptMapRequest.map:type_name -> ashlar.placement.v1.Map
-	9,  // 33: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
-	9,  // 34: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
-	9,  // 35: ashlar.placement.v1.PingReply.rejected:type_name -> ashlar.placement.v1.Service
-	85, // 36: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
-	87, // 37: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
-	88, // 38: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
-	89, // 39: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
-	91, // 40: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
-	83, // 41: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
-	86, // 42: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
-	81, // 43: ashlar.placement.v1.Map.tables:type_name -> ashlar.placement.v1.Table
-	80, // 44: ashlar.placement.v1.Map.inherited:type_name -> ashlar.placement.v1.MapCounters
-	82, // 45: ashlar.placement.v1.Table.former:type_name -> ashlar.placement.v1.FormerCode
-	84, // 46: ashlar.placement.v1.Restore.unfinished:type_name -> ashlar.placement.v1.Unfinished
-	90, // 47: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
-	92, // 48: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
-	92, // 49: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
-	95, // 50: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
-	13, // 51: ashlar.placement.v1.Moves.ListedDisksEntry.value:type_name -> ashlar.placement.v1.DiskListed
-	8,  // 52: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
-	28, // 53: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
-	32, // 54: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
-	77, // 55: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
-	34, // 56: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
-	36, // 57: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
-	38, // 58: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
-	40, // 59: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
-	42, // 60: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
-	44, // 61: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
-	47, // 62: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
-	49, // 63: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
-	51, // 64: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
-	53, // 65: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
-	55, // 66: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
-	57, // 67: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
-	73, // 68: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
-	75, // 69: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
-	93, // 70: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
-	94, // 71: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
-	59, // 72: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
-	61, // 73: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
-	62, // 74: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
-	63, // 75: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
-	64, // 76: ashlar.placement.v1.Maintenance.BackedUp:input_type -> ashlar.placement.v1.BackedUpRequest
-	20, // 77: ashlar.placement.v1.Maintenance.AddShards:input_type -> ashlar.placement.v1.AddShardsRequest
-	21, // 78: ashlar.placement.v1.Maintenance.BeginPartitionMoves:input_type -> ashlar.placement.v1.BeginPartitionMovesRequest
-	66, // 79: ashlar.placement.v1.Maintenance.RecoverShard:input_type -> ashlar.placement.v1.RecoverShardRequest
-	71, // 80: ashlar.placement.v1.Maintenance.AdoptMap:input_type -> ashlar.placement.v1.AdoptMapRequest
-	67, // 81: ashlar.placement.v1.Maintenance.SetClass:input_type -> ashlar.placement.v1.SetClassRequest
-	69, // 82: ashlar.placement.v1.Maintenance.SetMedium:input_type -> ashlar.placement.v1.SetMediumRequest
-	70, // 83: ashlar.placement.v1.Maintenance.SetSettings:input_type -> ashlar.placement.v1.SetSettingsRequest
-	22, // 84: ashlar.placement.v1.Formats.RecordFormats:input_type -> ashlar.placement.v1.RecordFormatsRequest
-	96, // 85: ashlar.placement.v1.Disks.ClearDisk:input_type -> ashlar.placement.v1.ClearDiskRequest
-	68, // 86: ashlar.placement.v1.Disks.SetScrub:input_type -> ashlar.placement.v1.SetScrubRequest
-	0,  // 87: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
-	3,  // 88: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
-	4,  // 89: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
-	6,  // 90: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
-	27, // 91: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
-	29, // 92: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
-	33, // 93: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
-	78, // 94: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
-	35, // 95: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
-	37, // 96: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
-	39, // 97: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
-	41, // 98: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
-	43, // 99: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
-	45, // 100: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
-	48, // 101: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
-	50, // 102: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
-	52, // 103: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
-	54, // 104: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
-	56, // 105: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
-	58, // 106: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
-	74, // 107: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
-	76, // 108: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
-	95, // 109: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
-	95, // 110: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
-	60, // 111: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
-	72, // 112: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
-	72, // 113: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
-	72, // 114: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
-	65, // 115: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
-	72, // 116: ashlar.placement.v1.Maintenance.AddShards:output_type -> ashlar.placement.v1.HostOrderReply
-	72, // 117: ashlar.placement.v1.Maintenance.BeginPartitionMoves:output_type -> ashlar.placement.v1.HostOrderReply
-	72, // 118: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
-	72, // 119: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
-	72, // 120: ashlar.placement.v1.Maintenance.SetClass:output_type -> ashlar.placement.v1.HostOrderReply
-	72, // 121: ashlar.placement.v1.Maintenance.SetMedium:output_type -> ashlar.placement.v1.HostOrderReply
-	72, // 122: ashlar.placement.v1.Maintenance.SetSettings:output_type -> ashlar.placement.v1.HostOrderReply
-	72, // 123: ashlar.placement.v1.Formats.RecordFormats:output_type -> ashlar.placement.v1.HostOrderReply
-	72, // 124: ashlar.placement.v1.Disks.ClearDisk:output_type -> ashlar.placement.v1.HostOrderReply
-	72, // 125: ashlar.placement.v1.Disks.SetScrub:output_type -> ashlar.placement.v1.HostOrderReply
-	1,  // 126: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
-	5,  // 127: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
-	5,  // 128: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
-	7,  // 129: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
-	91, // [91:130] is the sub-list for method output_type
-	52, // [52:91] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	2,   // 0: ashlar.placement.v1.MembersReply.members:type_name -> ashlar.placement.v1.MemberState
+	99,  // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	100, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	2,   // 3: ashlar.placement.v1.JoinServerReply.members:type_name -> ashlar.placement.v1.MemberState
+	24,  // 4: ashlar.placement.v1.HeartbeatRequest.disks:type_name -> ashlar.placement.v1.DiskReport
+	19,  // 5: ashlar.placement.v1.HeartbeatRequest.shards:type_name -> ashlar.placement.v1.ShardReport
+	18,  // 6: ashlar.placement.v1.HeartbeatRequest.repair_survives:type_name -> ashlar.placement.v1.Survival
+	12,  // 7: ashlar.placement.v1.HeartbeatRequest.moves:type_name -> ashlar.placement.v1.Moves
+	9,   // 8: ashlar.placement.v1.HeartbeatRequest.service:type_name -> ashlar.placement.v1.Service
+	14,  // 9: ashlar.placement.v1.HeartbeatRequest.check:type_name -> ashlar.placement.v1.Check
+	80,  // 10: ashlar.placement.v1.HeartbeatRequest.keys:type_name -> ashlar.placement.v1.DiskKeys
+	11,  // 11: ashlar.placement.v1.Service.certificate:type_name -> ashlar.placement.v1.Term
+	11,  // 12: ashlar.placement.v1.Service.authority:type_name -> ashlar.placement.v1.Term
+	10,  // 13: ashlar.placement.v1.Service.gateway:type_name -> ashlar.placement.v1.GatewayReport
+	11,  // 14: ashlar.placement.v1.GatewayReport.https:type_name -> ashlar.placement.v1.Term
+	17,  // 15: ashlar.placement.v1.Moves.filled:type_name -> ashlar.placement.v1.Filled
+	17,  // 16: ashlar.placement.v1.Moves.compared:type_name -> ashlar.placement.v1.Filled
+	101, // 17: ashlar.placement.v1.Moves.listed_disks:type_name -> ashlar.placement.v1.Moves.ListedDisksEntry
+	17,  // 18: ashlar.placement.v1.Check.filled:type_name -> ashlar.placement.v1.Filled
+	15,  // 19: ashlar.placement.v1.Check.stored:type_name -> ashlar.placement.v1.Stored
+	17,  // 20: ashlar.placement.v1.CheckRequest.filled:type_name -> ashlar.placement.v1.Filled
+	23,  // 21: ashlar.placement.v1.ShardReport.journal:type_name -> ashlar.placement.v1.JournalReport
+	26,  // 22: ashlar.placement.v1.DiskReport.scrub:type_name -> ashlar.placement.v1.ScrubReport
+	25,  // 23: ashlar.placement.v1.DiskReport.smart:type_name -> ashlar.placement.v1.SmartReport
+	16,  // 24: ashlar.placement.v1.HeartbeatReply.check:type_name -> ashlar.placement.v1.CheckRequest
+	9,   // 25: ashlar.placement.v1.WatchRequest.service:type_name -> ashlar.placement.v1.Service
+	79,  // 26: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
+	30,  // 27: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
+	31,  // 28: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
+	79,  // 29: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
+	46,  // 30: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
+	88,  // 31: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
+	86,  // 32: ashlar.placement.v1.RecoverShardRequest.unfinished:type_name -> ashlar.placement.v1.Unfinished
+	79,  // 33: ashlar.placement.v1.AdoptMapRequest.map:type_name -> ashlar.placement.v1.Map
+	9,   // 34: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
+	9,   // 35: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
+	9,   // 36: ashlar.placement.v1.PingReply.rejected:type_name -> ashlar.placement.v1.Service
+	87,  // 37: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
+	89,  // 38: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
+	90,  // 39: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
+	91,  // 40: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
+	93,  // 41: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
+	85,  // 42: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
+	88,  // 43: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
+	83,  // 44: ashlar.placement.v1.Map.tables:type_name -> ashlar.placement.v1.Table
+	82,  // 45: ashlar.placement.v1.Map.inherited:type_name -> ashlar.placement.v1.MapCounters
+	80,  // 46: ashlar.placement.v1.Map.keys:type_name -> ashlar.placement.v1.DiskKeys
+	80,  // 47: ashlar.placement.v1.SetDiskKeysRequest.keys:type_name -> ashlar.placement.v1.DiskKeys
+	84,  // 48: ashlar.placement.v1.Table.former:type_name -> ashlar.placement.v1.FormerCode
+	86,  // 49: ashlar.placement.v1.Restore.unfinished:type_name -> ashlar.placement.v1.Unfinished
+	92,  // 50: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
+	94,  // 51: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
+	94,  // 52: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
+	97,  // 53: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
+	13,  // 54: ashlar.placement.v1.Moves.ListedDisksEntry.value:type_name -> ashlar.placement.v1.DiskListed
+	8,   // 55: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
+	28,  // 56: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
+	32,  // 57: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
+	77,  // 58: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
+	34,  // 59: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
+	36,  // 60: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
+	38,  // 61: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
+	40,  // 62: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
+	42,  // 63: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
+	44,  // 64: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
+	47,  // 65: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
+	49,  // 66: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
+	51,  // 67: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
+	53,  // 68: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
+	55,  // 69: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
+	57,  // 70: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
+	73,  // 71: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
+	75,  // 72: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
+	95,  // 73: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
+	96,  // 74: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
+	59,  // 75: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
+	61,  // 76: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
+	62,  // 77: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
+	63,  // 78: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
+	64,  // 79: ashlar.placement.v1.Maintenance.BackedUp:input_type -> ashlar.placement.v1.BackedUpRequest
+	20,  // 80: ashlar.placement.v1.Maintenance.AddShards:input_type -> ashlar.placement.v1.AddShardsRequest
+	21,  // 81: ashlar.placement.v1.Maintenance.BeginPartitionMoves:input_type -> ashlar.placement.v1.BeginPartitionMovesRequest
+	66,  // 82: ashlar.placement.v1.Maintenance.RecoverShard:input_type -> ashlar.placement.v1.RecoverShardRequest
+	71,  // 83: ashlar.placement.v1.Maintenance.AdoptMap:input_type -> ashlar.placement.v1.AdoptMapRequest
+	67,  // 84: ashlar.placement.v1.Maintenance.SetClass:input_type -> ashlar.placement.v1.SetClassRequest
+	69,  // 85: ashlar.placement.v1.Maintenance.SetMedium:input_type -> ashlar.placement.v1.SetMediumRequest
+	70,  // 86: ashlar.placement.v1.Maintenance.SetSettings:input_type -> ashlar.placement.v1.SetSettingsRequest
+	22,  // 87: ashlar.placement.v1.Formats.RecordFormats:input_type -> ashlar.placement.v1.RecordFormatsRequest
+	81,  // 88: ashlar.placement.v1.Formats.SetDiskKeys:input_type -> ashlar.placement.v1.SetDiskKeysRequest
+	98,  // 89: ashlar.placement.v1.Disks.ClearDisk:input_type -> ashlar.placement.v1.ClearDiskRequest
+	68,  // 90: ashlar.placement.v1.Disks.SetScrub:input_type -> ashlar.placement.v1.SetScrubRequest
+	0,   // 91: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
+	3,   // 92: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
+	4,   // 93: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
+	6,   // 94: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
+	27,  // 95: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
+	29,  // 96: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
+	33,  // 97: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
+	78,  // 98: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
+	35,  // 99: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
+	37,  // 100: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
+	39,  // 101: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
+	41,  // 102: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
+	43,  // 103: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
+	45,  // 104: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
+	48,  // 105: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
+	50,  // 106: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
+	52,  // 107: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
+	54,  // 108: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
+	56,  // 109: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
+	58,  // 110: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
+	74,  // 111: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
+	76,  // 112: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
+	97,  // 113: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
+	97,  // 114: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
+	60,  // 115: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
+	72,  // 116: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
+	72,  // 117: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
+	72,  // 118: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
+	65,  // 119: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
+	72,  // 120: ashlar.placement.v1.Maintenance.AddShards:output_type -> ashlar.placement.v1.HostOrderReply
+	72,  // 121: ashlar.placement.v1.Maintenance.BeginPartitionMoves:output_type -> ashlar.placement.v1.HostOrderReply
+	72,  // 122: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
+	72,  // 123: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
+	72,  // 124: ashlar.placement.v1.Maintenance.SetClass:output_type -> ashlar.placement.v1.HostOrderReply
+	72,  // 125: ashlar.placement.v1.Maintenance.SetMedium:output_type -> ashlar.placement.v1.HostOrderReply
+	72,  // 126: ashlar.placement.v1.Maintenance.SetSettings:output_type -> ashlar.placement.v1.HostOrderReply
+	72,  // 127: ashlar.placement.v1.Formats.RecordFormats:output_type -> ashlar.placement.v1.HostOrderReply
+	72,  // 128: ashlar.placement.v1.Formats.SetDiskKeys:output_type -> ashlar.placement.v1.HostOrderReply
+	72,  // 129: ashlar.placement.v1.Disks.ClearDisk:output_type -> ashlar.placement.v1.HostOrderReply
+	72,  // 130: ashlar.placement.v1.Disks.SetScrub:output_type -> ashlar.placement.v1.HostOrderReply
+	1,   // 131: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
+	5,   // 132: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
+	5,   // 133: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
+	7,   // 134: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
+	95,  // [95:135] is the sub-list for method output_type
+	55,  // [55:95] is the sub-list for method input_type
+	55,  // [55:55] is the sub-list for extension type_name
+	55,  // [55:55] is the sub-list for extension extendee
+	0,   // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_placement_proto_init() }
@@ -8542,7 +8717,7 @@ func file_placement_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_placement_proto_rawDesc), len(file_placement_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   100,
+			NumMessages:   102,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

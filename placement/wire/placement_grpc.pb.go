@@ -1473,6 +1473,7 @@ var Maintenance_ServiceDesc = grpc.ServiceDesc{
 
 const (
 	Formats_RecordFormats_FullMethodName = "/ashlar.placement.v1.Formats/RecordFormats"
+	Formats_SetDiskKeys_FullMethodName   = "/ashlar.placement.v1.Formats/SetDiskKeys"
 )
 
 // FormatsClient is the client API for Formats service.
@@ -1483,6 +1484,8 @@ const (
 type FormatsClient interface {
 	// RecordFormats adds formats to the map. Repeating it is safe. The leader does it.
 	RecordFormats(ctx context.Context, in *RecordFormatsRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
+	// SetDiskKeys replaces the sealed keys that the data disks keep. Repeating it is safe. The leader does it.
+	SetDiskKeys(ctx context.Context, in *SetDiskKeysRequest, opts ...grpc.CallOption) (*HostOrderReply, error)
 }
 
 type formatsClient struct {
@@ -1503,6 +1506,16 @@ func (c *formatsClient) RecordFormats(ctx context.Context, in *RecordFormatsRequ
 	return out, nil
 }
 
+func (c *formatsClient) SetDiskKeys(ctx context.Context, in *SetDiskKeysRequest, opts ...grpc.CallOption) (*HostOrderReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HostOrderReply)
+	err := c.cc.Invoke(ctx, Formats_SetDiskKeys_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // FormatsServer is the server API for Formats service.
 // All implementations must embed UnimplementedFormatsServer
 // for forward compatibility.
@@ -1511,6 +1524,8 @@ func (c *formatsClient) RecordFormats(ctx context.Context, in *RecordFormatsRequ
 type FormatsServer interface {
 	// RecordFormats adds formats to the map. Repeating it is safe. The leader does it.
 	RecordFormats(context.Context, *RecordFormatsRequest) (*HostOrderReply, error)
+	// SetDiskKeys replaces the sealed keys that the data disks keep. Repeating it is safe. The leader does it.
+	SetDiskKeys(context.Context, *SetDiskKeysRequest) (*HostOrderReply, error)
 	mustEmbedUnimplementedFormatsServer()
 }
 
@@ -1523,6 +1538,9 @@ type UnimplementedFormatsServer struct{}
 
 func (UnimplementedFormatsServer) RecordFormats(context.Context, *RecordFormatsRequest) (*HostOrderReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method RecordFormats not implemented")
+}
+func (UnimplementedFormatsServer) SetDiskKeys(context.Context, *SetDiskKeysRequest) (*HostOrderReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetDiskKeys not implemented")
 }
 func (UnimplementedFormatsServer) mustEmbedUnimplementedFormatsServer() {}
 func (UnimplementedFormatsServer) testEmbeddedByValue()                 {}
@@ -1563,6 +1581,24 @@ func _Formats_RecordFormats_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Formats_SetDiskKeys_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetDiskKeysRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(FormatsServer).SetDiskKeys(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Formats_SetDiskKeys_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(FormatsServer).SetDiskKeys(ctx, req.(*SetDiskKeysRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Formats_ServiceDesc is the grpc.ServiceDesc for Formats service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1573,6 +1609,10 @@ var Formats_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RecordFormats",
 			Handler:    _Formats_RecordFormats_Handler,
+		},
+		{
+			MethodName: "SetDiskKeys",
+			Handler:    _Formats_SetDiskKeys_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

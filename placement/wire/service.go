@@ -49,12 +49,14 @@ func fromGateway(g health.GatewayReport) *GatewayReport {
 		StalledPartition: valid(g.StalledPartition), FailingJob: valid(g.FailingJob), KeyringMismatch: valid(g.KeyringMismatch),
 		MissingShardBucket: valid(g.MissingShard.Bucket), MissingShard: uint32(g.MissingShard.Shard), Provisioning: valid(g.Provisioning),
 		SiteBehind: valid(g.Site.Behind), SiteConflicts: g.Site.Conflicts, SiteStandby: g.Site.Standby,
-		SiteNoPrimary: valid(g.Site.NoPrimary), SiteNotReady: valid(g.Site.NotReady), SiteNotJoined: g.Site.NotJoined}
+		SiteNoPrimary: valid(g.Site.NoPrimary), SiteNotReady: valid(g.Site.NotReady), SiteNotJoined: g.Site.NotJoined,
+		SealsDiskKeys: g.SealsDiskKeys, DiskKeysProblem: valid(g.DiskKeysProblem)}
 }
 
 func toGateway(w *GatewayReport) health.GatewayReport {
 	return health.GatewayReport{Keyring: w.GetKeyring(), RootKey: w.GetRootKey(), KeyNames: w.GetKeyNames(), Problem: w.GetProblem(), Waiting: w.GetWaiting(), HTTPS: toTerm(w.GetHttps()),
 		StalledPartition: w.GetStalledPartition(), FailingJob: w.GetFailingJob(), KeyringMismatch: w.GetKeyringMismatch(), Provisioning: w.GetProvisioning(),
+		SealsDiskKeys: w.GetSealsDiskKeys(), DiskKeysProblem: w.GetDiskKeysProblem(),
 		MissingShard: health.BucketShard{Bucket: w.GetMissingShardBucket(), Shard: ashlar.ShardID(w.GetMissingShard())},
 		Site: health.SiteReport{Behind: w.GetSiteBehind(), Conflicts: w.GetSiteConflicts(), Standby: w.GetSiteStandby(),
 			NoPrimary: w.GetSiteNoPrimary(), NotReady: w.GetSiteNotReady(), NotJoined: w.GetSiteNotJoined()}}

@@ -261,7 +261,7 @@ groups:
             docs/tasks/security.md#lost-or-leaked-keys.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarcertificateattention
       - alert: AshlarGatewayAttention
-        expr: max without (instance) (ashlar_health{code=~"KEYRING_MISMATCH|SECRET_FILE_PROBLEM|KEYRINGS_DIFFER|ROOT_KEYS_DIFFER|HTTPS_CERTIFICATE_ENDS|SPLIT_STALLED|JOB_FAILING|PROVISION_FAILED",severity!=""}) > 0
+        expr: max without (instance) (ashlar_health{code=~"KEYRING_MISMATCH|SECRET_FILE_PROBLEM|KEYS_NOT_ON_DISKS|KEYRINGS_DIFFER|ROOT_KEYS_DIFFER|HTTPS_CERTIFICATE_ENDS|SPLIT_STALLED|JOB_FAILING|PROVISION_FAILED",severity!=""}) > 0
         for: 30m
         labels: {severity: ticket}
         annotations:

@@ -86,7 +86,7 @@ func (t *taking) tellHolders(ctx context.Context, req wire.BackupRequest) {
 // writes the format that the older release can restore, one shard after the other.
 func (t *taking) write(ctx context.Context, w *writer, info Info) (_ uint64, err error) {
 	version := interleavedVersion(info.Map)
-	interleaved := t.m.Supports(topology.Level4) || version == formatLevel5
+	interleaved := t.m.Supports(topology.Level4) || version >= formatLevel5
 	if interleaved {
 		err = w.beginVersion(info, version)
 	} else {

@@ -39,9 +39,9 @@
 // otherwise; bytes are a uvarint length and the bytes.
 //
 //	type  payload
-//	'H'   magic "ashlar backup" 0x0a, format version (1; 1 to 4), backup id (16),
+//	'H'   magic "ashlar backup" 0x0a, format version (1; 1 to 5), backup id (16),
 //	      nanoseconds since 1970 (8), number of shards (4)
-//	'M'   the map, as placement/wire.Map
+//	'M'   the map, as placement/wire.Map, without the sealed keys of the data disks
 //	'S'   shard (4), applied index (8): its rows follow
 //	'R'   rows: version, key, value (bytes), one after the other, in key order;
 //	      at most about 4 MiB
@@ -53,7 +53,7 @@
 // cut off. A version, type or order that is not known is refused.
 //
 // Version 3 is H M (P | E)* Z: the shards are interleaved, and each ends with its E. Version 4 is
-// the same, for rows that only feature level 5 can read.
+// the same, for rows that only feature level 5 can read, and version 5 for data disks with hidden names.
 package backup
 
 import (
@@ -86,7 +86,9 @@ const (
 	formatInterleaved = 3
 	// formatLevel5 is formatInterleaved with rows, such as those of compressed objects, that version 4
 	// would restore into a cluster that cannot read them.
-	formatLevel5  = 4
+	formatLevel5 = 4
+	// formatLevel7 has a map with the key of the names on the data disks, which version 6 would drop.
+	formatLevel7  = 5
 	frameBytesMax = 64 * ashlar.MiB
 
 	frameHead  = 'H'
@@ -149,7 +151,10 @@ func (w *writer) begin(info Info) error {
 
 // interleavedVersion returns the lowest version with interleaved shards that may hold a cluster's rows.
 func interleavedVersion(m *topology.Map) byte {
-	if m.Stored.GatewayLevelMin() >= topology.Level5 {
+	switch level := m.Stored.GatewayLevelMin(); {
+	case level >= topology.Level7:
+		return formatLevel7
+	case level >= topology.Level5:
 		return formatLevel5
 	}
 	return formatInterleaved
@@ -163,7 +168,9 @@ func (w *writer) beginVersion(info Info, version byte) error {
 	if err := w.frame(frameHead, b); err != nil {
 		return err
 	}
-	m, err := proto.MarshalOptions{Deterministic: true}.Marshal(wire.FromMap(info.Map))
+	saved := *info.Map
+	saved.Keys = topology.DiskKeys{Names: saved.Keys.Names} // a replaced root secret must not open a keyring in an old backup
+	m, err := proto.MarshalOptions{Deterministic: true}.Marshal(wire.FromMap(&saved))
 	if err != nil {
 		return err
 	}
@@ -315,8 +322,8 @@ func (d *reader) head() error {
 		return err
 	}
 	b = b[len(magic):]
-	if d.version = b[0]; d.version < formatVersion || d.version > formatLevel5 {
-		return invalid("a backup of format version %d; this ashlar knows up to %d", b[0], formatLevel5)
+	if d.version = b[0]; d.version < formatVersion || d.version > formatLevel7 {
+		return invalid("a backup of format version %d; this ashlar knows up to %d", b[0], formatLevel7)
 	}
 	copy(d.info.ID[:], b[1:])
 	d.info.Created = time.Unix(0, int64(binary.LittleEndian.Uint64(b[17:]))).UTC()

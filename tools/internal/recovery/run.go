@@ -37,6 +37,8 @@ type Run struct {
 	Cluster string
 	// Keyring is checked against the rows; nil if there is none.
 	Keyring *keyring.Ring
+	// NamesKey decrypts the journal and the owners of pieces. It is nil if the disks have no sealed keys.
+	NamesKey []byte
 	// KeyringMissing says that this server's gateway names a keyring file that does not exist.
 	KeyringMissing bool
 	// KeyringGuessed says that the keyring is this server's, and the cluster may be another.
