@@ -228,7 +228,7 @@ func hasLog(cfg *Config) bool {
 func peerURL(s string) (*url.URL, error) {
 	u, err := url.Parse(s)
 	if err != nil || u.Scheme != "http" || u.Host == "" || u.Port() == "" || u.Path != "" {
-		return nil, fmt.Errorf("peer %q: want http://host:port, also where tls-dir is set", s)
+		return nil, fmt.Errorf("peer %q: want http://host:port, also with internal TLS", s)
 	}
 	return u, nil
 }

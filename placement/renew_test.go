@@ -241,7 +241,7 @@ func TestStatusWarnsOfUnauthenticatedTraffic(t *testing.T) {
 	issue := certify(t, q)
 	c := q.secureClient(identify(t, issue(wire.RoleOperator, "admin"), wire.TLSPrefer))
 	for _, step := range []struct{ mode, says string }{
-		{"", "no TLS (tls-dir) on placement member p1"}, {wire.TLSPrefer, `"prefer" on placement member p1`}, {wire.TLSRequire, ""},
+		{"", "no TLS on placement member p1"}, {wire.TLSPrefer, `"prefer" on placement member p1`}, {wire.TLSRequire, ""},
 	} {
 		if step.mode != "" {
 			q.configs[0].TLSMode = step.mode

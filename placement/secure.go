@@ -73,7 +73,7 @@ func (m *Member) secure() []grpc.ServerOption {
 
 func (m *Member) openCA() (*pki.Authority, error) {
 	if m.cfg.identity == nil {
-		return nil, ashlar.E("placement: certificates", m.cfg.Name, ashlar.Denied, errors.New("this member has no certificates: run `ashlar cert init` and set tls-dir in placement.toml"))
+		return nil, ashlar.E("placement: certificates", m.cfg.Name, ashlar.Denied, errors.New("this member has no certificates: follow \"Enable TLS in a running cluster\" in docs/tasks/security.md"))
 	}
 	return pki.OpenAuthority(m.cfg.TLSDir)
 }

@@ -9,7 +9,7 @@ import (
 // a certificate. It is no health code: clusters on a trusted network run so on purpose, and
 // their scripts and alerts expect no codes.
 type Unauthenticated struct {
-	// NoTLS have no tls-dir.
+	// NoTLS have tls-mode = "off", or are of a release that needs no certificate.
 	NoTLS map[string][]string `json:"no_tls,omitempty"`
 	// Prefer have tls-mode = "prefer".
 	Prefer map[string][]string `json:"tls_prefer,omitempty"`
@@ -45,7 +45,7 @@ func unauthenticated(all []Service) *Unauthenticated {
 func (u *Unauthenticated) String() string {
 	text := "internal traffic is unauthenticated:"
 	if u.NoTLS != nil {
-		text += fmt.Sprintf(" no TLS (tls-dir) on %s;", Version{Services: u.NoTLS}.where())
+		text += fmt.Sprintf(" no TLS on %s;", Version{Services: u.NoTLS}.where())
 	}
 	if u.Prefer != nil {
 		text += fmt.Sprintf(" tls-mode = \"prefer\" on %s;", Version{Services: u.Prefer}.where())

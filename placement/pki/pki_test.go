@@ -142,7 +142,7 @@ func TestMixed(t *testing.T) {
 			if rejected := server != wire.TLSPrefer && client != wire.TLSPrefer && server != client; rejected != (err != nil) {
 				t.Errorf("%s calls %s: %v", client, server, err)
 			}
-			if client == wire.TLSRequire && server == "clear" && !strings.Contains(err.Error(), "set tls-dir there too") {
+			if client == wire.TLSRequire && server == "clear" && !strings.Contains(err.Error(), "it does not use TLS: follow docs/tasks/security.md") {
 				t.Errorf("no remedy: %v", err)
 			}
 		}

@@ -33,6 +33,7 @@ const (
 const (
 	TLSRequire = "require" // every connection uses TLS
 	TLSPrefer  = "prefer"  // for a cluster that is being switched to TLS: both are accepted, TLS is tried first
+	TLSOff     = "off"     // there is no certificate
 )
 
 // identityLook is how often handshakes check whether the files have changed.
@@ -78,9 +79,11 @@ type held struct {
 // CheckTLS checks the keys tls-dir and tls-mode of a configuration without reading files.
 func CheckTLS(dir, mode string) error {
 	switch {
-	case mode != "" && mode != TLSRequire && mode != TLSPrefer:
-		return fmt.Errorf("tls-mode = %q: want %s or %s", mode, TLSRequire, TLSPrefer)
-	case mode != "" && dir == "":
+	case mode != "" && mode != TLSRequire && mode != TLSPrefer && mode != TLSOff:
+		return fmt.Errorf("tls-mode = %q: want %s, %s or %s", mode, TLSRequire, TLSPrefer, TLSOff)
+	case mode == TLSOff && dir != "":
+		return errors.New(`tls-mode = "off" contradicts tls-dir: remove one of them`)
+	case mode != "" && mode != TLSOff && dir == "":
 		return errors.New("tls-mode has no effect without tls-dir: name the directory of the certificate")
 	}
 	return nil

@@ -27,7 +27,7 @@ const (
 )
 
 // errNoTLS is the error for a peer that does not use TLS.
-var errNoTLS = errors.New("it does not use TLS: set tls-dir there too, or follow docs/tasks/security.md to enable TLS in a running cluster")
+var errNoTLS = errors.New("it does not use TLS: follow docs/tasks/security.md to enable TLS in a running cluster")
 
 // serverConfig is the same for the life of the identity, because its keys resume the sessions.
 func (id *Identity) serverConfig() *tls.Config {
@@ -91,7 +91,7 @@ func (id *Identity) accept(raw net.Conn) (conn net.Conn, state *tls.ConnectionSt
 		if id.mixed {
 			return begun, nil, nil
 		}
-		return nil, nil, id.logRejection(raw, errors.New("it does not use TLS, which this service requires: set tls-dir there"))
+		return nil, nil, id.logRejection(raw, errors.New("it does not use TLS, which this service requires: give it a certificate with `ashlar cert token`"))
 	}
 	secure := tlsServer(begun, id.server)
 	if err := secure.Handshake(); err != nil {

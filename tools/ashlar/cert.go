@@ -25,8 +25,8 @@ func certInitCommand() *cobra.Command {
 and of the operator.
 
 Run this once per cluster, on one placement member. All other services obtain their
-certificates with a token: see ashlar cert token. A running cluster is not affected until
-you set tls-dir in its configuration files.`,
+certificates with a token: see ashlar cert token. A cluster that runs without TLS is not
+affected until you change tls-mode in its configuration files.`,
 		Args: cobra.NoArgs,
 	}
 	o := addCertFlags(cmd)

@@ -148,7 +148,7 @@ func TestCommandsThatChangeTheCluster(t *testing.T) {
 			{"member list", 0, "PEER p1 "},
 			{"member remove p1", exit.Rejected, "the last placement member"},
 			{"member add p2 127.0.0.1:7102", exit.Usage, "--peer-port"},
-			{"member add p2 127.0.0.1 --peer-port " + heldPort(t) + " --rpc-port " + heldPort(t), 0, `join-only = true [peers] "p1" = "http://127.0.0.1:`},
+			{"member add p2 127.0.0.1 --peer-port " + heldPort(t) + " --rpc-port " + heldPort(t), 0, `join-only = true tls-mode = "off" [peers] "p1" = "http://127.0.0.1:`},
 			{"member list --json", 0, `"p2"`},
 			{"member remove p2", 0, "p2 is no longer a member"},
 		})

@@ -21,8 +21,10 @@ func configCheckCommand(dir string) *cobra.Command {
 		Short: "Validate configuration files before a service reads them",
 		Long: `Validate configuration files as the services do. An error names its line, if it has one.
 The command also lists keys that are merely unused, and warns of risks such as unauthenticated
-internal traffic and unencrypted new buckets. Those do not change the exit code. Nothing is
-started, and no secret is printed.
+internal traffic. Those do not change the exit code. Nothing is started, and no secret is printed.
+
+After an upgrade of the package, run it as root before you restart a service. It names what the
+new version needs, such as a certificate or a keyring, and does not disturb running services.
 
 Without FILE, placement.toml, daemon.toml and gateway.toml in /etc/ashlar are checked if they
 exist. Exit code 2 means that a service would reject one of them, or that a value cannot work,

@@ -26,14 +26,16 @@ func TestConfigCheck(t *testing.T) {
 	if out, code := run(); code != exit.Usage || !strings.Contains(out, "no service is configured") {
 		t.Errorf("empty directory: exit %d: %s", code, out)
 	}
+	const waivers = "\ntls-mode = 'off'\ndefault-encryption = 'none'"
 	gateway := filepath.Join(dir, "gateway.toml")
 	for _, c := range []struct {
 		text string
 		code int
 		says string
 	}{
-		{"listen = ':9000'\nplacement = ['p:1']\nnotify-queue-max = 5", 0, gateway + ", line 3: notify-queue-max has no effect"},
-		{"listen = ':9000'\nplacement = ['p:1']", 0, gateway + ": warning: new buckets are not encrypted"},
+		{"listen = ':9000'\nplacement = ['p:1']\nnotify-queue-max = 5" + waivers, 0, gateway + ", line 3: notify-queue-max has no effect"},
+		{"listen = ':9000'\nplacement = ['p:1']" + waivers, 0, gateway + ": warning: internal traffic is unauthenticated"},
+		{"listen = ':9000'\nplacement = ['p:1']", exit.Usage, gateway + ": the gateway does not start without a key"},
 		{"listen = ':9000'\nplacment = ['p:1']", exit.Usage, gateway + ", line 2: unknown key placment: did you mean placement?"},
 	} {
 		if err := os.WriteFile(gateway, []byte(c.text), 0o600); err != nil {

@@ -104,7 +104,7 @@ The gateways' settings, such as --region, are not remembered: pass them at every
 	f.DurationVar(&cfg.LifecycleDay, "lifecycle-day", 0, "length of a day for lifecycle rules, for example 10s (default 24h)")
 	f.StringVar(&cfg.S3, "s3", cfg.S3, "address of the S3 endpoint")
 	f.StringVar(&cfg.TLS, "tls", "", "additional HTTPS address of the S3 endpoint, with a self-signed certificate in --dir/etc/tls.crt")
-	f.BoolVar(&cfg.TLSInside, "tls-inside", false, "use TLS between the services, with certificates in --dir/tls; stays enabled for that directory")
+	f.BoolVar(&cfg.TLSInside, "tls-inside", true, "use TLS between the services, with certificates in --dir/tls; stays enabled for that directory. With --tls-inside=false, every user of this machine can administer the cluster")
 	f.StringVar(&cfg.AccountsFile, "accounts", "", "TOML `file` of further accounts with their keys, [[accounts]] as in gateway.toml")
 	f.StringVar(&cfg.ReplicateTo, "replicate-to", "", "`URL` of a replication target that has the same root access key")
 	f.BoolVar(&cfg.DeleteVersions, "delete-versions", false, "with --replicate-to: also replicate permanent deletions of versions")

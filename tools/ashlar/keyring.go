@@ -175,7 +175,11 @@ func keyringAddCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add [NAME]",
 		Short: "Append a new key to the keyring file; NAME defaults to the date and time",
-		Args:  cobra.MaximumNArgs(1),
+		Long: `Append a new key to the keyring file. NAME defaults to the date and time.
+
+If the file does not exist, the command creates it. Do that once per cluster, and copy the file
+to the other gateways.`,
+		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path, _, err := locateKeyring(cmd)
 			if err != nil {
@@ -185,7 +189,19 @@ func keyringAddCommand() *cobra.Command {
 			if kms {
 				kind = keyring.KindKMS
 			}
-			if err := keyfile.Edit(path, func(text []byte) ([]byte, error) { return keyring.Append(text, kind, name) }); err != nil {
+			add := func(text []byte) ([]byte, error) { return keyring.Append(text, kind, name) }
+			if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+				text, err := add(nil)
+				if err == nil {
+					err = keyfile.Create(path, text)
+				}
+				if err != nil {
+					return err
+				}
+				return say(cmd, "Created the keyring %s with %s %s. It does not open objects that another keyring has encrypted.\n"+
+					"Next:  copy it to every gateway, with the same group and mode, and to a safe place outside the cluster.\n", path, kind, name)
+			}
+			if err := keyfile.Edit(path, add); err != nil {
 				return err
 			}
 			return say(cmd, "Added %s %s to %s.\nNext:  append its line to your copy outside the cluster, then to every gateway's. They use it once all have it.\n", kind, name, path)

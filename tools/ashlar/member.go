@@ -77,6 +77,8 @@ gateway.toml. For the other members' placement.toml, see docs/reference/placemen
 		fmt.Fprintf(&file, "name = %q\ncluster = %q\ndir = \"/var/lib/ashlar/placement\"\njoin-only = true\n", added.Name, st.Cluster)
 		if q.Identity != nil {
 			fmt.Fprintln(&file, `tls-dir = "/var/lib/ashlar/placement/tls"`)
+		} else {
+			fmt.Fprintln(&file, `tls-mode = "off"`)
 		}
 		if net.ParseIP(args[1]) == nil {
 			fmt.Fprintf(&file, "listen-peer = \"0.0.0.0:%d\"\n", *peerPort)

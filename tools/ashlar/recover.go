@@ -17,6 +17,7 @@ import (
 	"ashlar/tools/internal/container"
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/internal/recovery/local"
+	"ashlar/tools/settings"
 )
 
 func addRecoverFlags(cmd *cobra.Command, r *local.Recovery) {
@@ -237,8 +238,12 @@ metadata journal. It ends when the placement quorum has the cluster map.`,
 		Example: "  ashlar recover serve && systemctl start ashlar-daemon",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := loadConfig[daemon.Config](config)
+			var cfg daemon.Config
+			file, err := settings.Read(config, &cfg)
 			if err != nil {
+				return exit.With(exit.Usage, err)
+			}
+			if err := checkProtected(file, &cfg); err != nil {
 				return err
 			}
 			out := cmd.OutOrStdout()

@@ -74,12 +74,24 @@ func permanent(err error) error {
 	return exit.With(exit.Config, err)
 }
 
+// checkProtected keeps a service from starting without a certificate or an encryption key. A service
+// manager may try again if the files can still arrive.
+func checkProtected(file *settings.File, cfg any) error {
+	mayArrive, err := file.Unprotected(cfg)
+	supervised := os.Getenv("NOTIFY_SOCKET") != "" || container.Inside()
+	if supervised && mayArrive && !settings.HasWrongValue(cfg) {
+		return err
+	}
+	return exit.With(exit.Config, err)
+}
+
 // serviceCommand runs a service from its file until it is told to stop.
 func serviceCommand[T any](name, short string, run func(context.Context, T, *slog.Logger) error) *cobra.Command {
 	var flags serviceFlags
 	cmd := &cobra.Command{
 		Use:   name,
 		Short: short,
+		Long:  short + ".\n\nIt does not start without a certificate, unless its file has " + `tls-mode = "off".`,
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			log, err := flags.logger()
@@ -98,6 +110,9 @@ func serviceCommand[T any](name, short string, run func(context.Context, T, *slo
 			}
 			if err := file.Ineffective(&cfg); err != nil {
 				log.Warn("the configuration has settings without effect", "error", err)
+			}
+			if err := checkProtected(file, &cfg); err != nil {
+				return err
 			}
 			err = file.Explain(run(cmd.Context(), cfg, log))
 			if err != nil && settings.HasWrongValue(&cfg) {

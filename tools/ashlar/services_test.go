@@ -20,8 +20,10 @@ func TestOnlyAWrongConfigurationEndsTheRestarts(t *testing.T) {
 	}
 	defer taken.Close()
 	const (
-		member = "name='a'\ncluster='c'\ndir='DIR/p'\npeers.a='http://127.0.0.1:0'\nrpc.a='127.0.0.1:0'\n"
-		host   = "name='a'\nzone='z'\ndir='DIR/d'\nlisten='127.0.0.1:0'\nlisten-rpc='127.0.0.1:0'\nplacement=['TAKEN']\ndisks=['DIR/disk']\n"
+		member  = "name='a'\ncluster='c'\ndir='DIR/p'\npeers.a='http://127.0.0.1:0'\nrpc.a='127.0.0.1:0'\n"
+		host    = "name='a'\nzone='z'\ndir='DIR/d'\nlisten='127.0.0.1:0'\nlisten-rpc='127.0.0.1:0'\nplacement=['TAKEN']\ndisks=['DIR/disk']\n"
+		off     = "tls-mode='off'\n"
+		gateway = off + "listen='127.0.0.1:0'\nplacement=['TAKEN']\n"
 	)
 	for _, c := range []struct {
 		service, text string
@@ -29,13 +31,18 @@ func TestOnlyAWrongConfigurationEndsTheRestarts(t *testing.T) {
 	}{
 		{"gateway", "nonsense=1", true},
 		{"placement", "name='a'", true},
-		{"placement", member + "metrics='no port'", true},
-		{"placement", member + "metrics='TAKEN'", false},
+		{"placement", member + off + "metrics='no port'", true},
+		{"placement", member + off + "metrics='TAKEN'", false},
 		{"placement", member + "tls-dir='DIR/unmounted'", false},
-		{"placement", member + "join-only=true", false},
-		{"daemon", host + "writers=-1", true},
-		{"daemon", host + "metrics='TAKEN'", false},
+		{"placement", member + off + "join-only=true", false},
+		{"daemon", host + off + "writers=-1", true},
+		{"daemon", host + off + "metrics='TAKEN'", false},
 		{"daemon", host + "tls-dir='DIR/unmounted'", false},
+		{"daemon", strings.Replace(host, "DIR/d'", "DIR/unmounted'", 1), false},
+		{"daemon", strings.Replace(host, "DIR/d'", "DIR'", 1), true}, // it has files, but no certificate
+		{"daemon", host + off + "tls-dir='DIR/tls'", true},
+		{"gateway", gateway, true},
+		{"gateway", gateway + "keyring-file='DIR/unmounted'", false},
 	} {
 		path := filepath.Join(dir, "service.toml")
 		text := strings.NewReplacer("DIR", dir, "TAKEN", taken.Addr().String()).Replace(c.text)

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"ashlar"
@@ -34,14 +36,31 @@ func OperatorDir(dir string) string {
 	return at
 }
 
+// usesTLS reports whether the services have certificates. Once they have, they always use them.
+func (c *Config) usesTLS() bool {
+	_, err := os.Stat(identityRoot(c.Dir))
+	return c.TLSInside || !errors.Is(err, fs.ErrNotExist)
+}
+
+// tlsOff is the line that lets a service start without a certificate.
+const tlsOff = `tls-mode = "off"`
+
+// needsTLSOff is false for an Options.Program of version 6 or earlier, which rejects that line.
+func needsTLSOff(ctx context.Context, program string) bool {
+	if program == "" {
+		return true
+	}
+	help, _ := exec.CommandContext(ctx, program, "daemon", "--help").Output() // its start reports a failure
+	return strings.Contains(string(help), tlsOff)
+}
+
 // identityDir returns the directory of a service's certificate, which is made when it is
-// first asked for; empty if internal traffic is unencrypted. Once a cluster has certificates
-// it always uses them.
+// first asked for; empty if internal traffic is unencrypted.
 func (c *Config) identityDir(role wire.Role, name string) (string, error) {
-	root := identityRoot(c.Dir)
-	if _, err := os.Stat(root); errors.Is(err, fs.ErrNotExist) && !c.TLSInside {
+	if !c.usesTLS() {
 		return "", nil
 	}
+	root := identityRoot(c.Dir)
 	const keeper = "authority"
 	authority, err := pki.OpenAuthority(filepath.Join(root, keeper))
 	if ashlar.Is(err, ashlar.NotFound) {

@@ -28,6 +28,8 @@ type Processes struct {
 	identity *wire.Identity   // nil: in the clear
 	tls      string           // the address with TLS of the first gateway, or empty
 	console  string           // the address of its console, or empty
+	// waivesTLS says that the services' files need the line tlsOff.
+	waivesTLS bool
 
 	closed bool // under mu
 }
@@ -40,6 +42,7 @@ func StartProcesses(ctx context.Context, cfg Config, opt Options) (*Processes, e
 		return nil, err
 	}
 	p := &Processes{base: base{cfg: cfg, st: st, specs: cfg.layout()}, super: newSupervisor(opt.Log, opt.Program)}
+	p.waivesTLS = !cfg.usesTLS() && needsTLSOff(ctx, opt.Program)
 	if opt.Isolate {
 		if err := p.isolate(); err != nil {
 			return nil, err
@@ -141,6 +144,9 @@ func (p *Processes) configure(name string, cfg any) (path string, err error) {
 	b, err := marshal(cfg)
 	if err != nil {
 		return "", err
+	}
+	if p.waivesTLS {
+		b = append([]byte(tlsOff+"\n"), b...)
 	}
 	path = filepath.Join(p.cfg.Dir, "etc", name+".toml")
 	return path, os.WriteFile(path, b, 0o600)

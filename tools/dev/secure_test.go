@@ -91,6 +91,7 @@ func restartWith(t *testing.T, p *dev.Processes, place *placeclient.Client, role
 	if at := bytes.Index(text, []byte(begin)); at >= 0 {
 		text = text[at+len(begin):]
 	}
+	text = bytes.TrimPrefix(text, []byte("tls-mode = \"off\"\n"))
 	text = fmt.Appendf(nil, "tls-dir = %q\ntls-mode = %q\n%s%s", dir, mode, begin, text)
 	if err := os.WriteFile(path, text, 0o600); err != nil {
 		t.Fatal(err)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -103,19 +102,4 @@ func (c *cluster) follow(s *server, block []string, service string) error {
 		}
 	}
 	return nil
-}
-
-var tlsDir = regexp.MustCompile(`(?m)^ *tls-dir = (".*")$`)
-
-// joinDir gets a server the certificate of a role, and returns the tls-dir that the command named.
-func (c *cluster) joinDir(s *server, role string) (string, error) {
-	said, err := c.join(s, role)
-	if err != nil {
-		return "", err
-	}
-	m := tlsDir.FindStringSubmatch(said)
-	if m == nil {
-		return "", errors.New("the command does not say which tls-dir to write: " + said)
-	}
-	return m[1], nil
 }

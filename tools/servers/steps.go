@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"os"
 	"strings"
 	"time"
 )
@@ -60,22 +61,20 @@ func (c *cluster) install() error {
 // configure does on one server what the pages say for a service: its file, its certificate,
 // the commands that are its own, and the start.
 func (c *cluster) configure(s *server, service, role string, own []string) error {
-	last := len(c.manual.start[0]) - 1
-	if err := c.follow(s, c.manual.start[0][:last], service); err != nil {
+	check := len(c.manual.start[0]) - 2 // the start follows it
+	if err := c.follow(s, c.manual.start[0][:check], service); err != nil {
 		return err
 	}
-	dir, err := c.joinDir(s, role)
-	if err != nil {
-		return err
+	if said, err := s.sh(c.manual.start[0][check]); err == nil || !strings.Contains(err.Error(), "ashlar cert token --role "+role) {
+		return errors.Join(errors.New("the check does not ask for a certificate: "+said), err)
 	}
-	err = s.change("/etc/ashlar/"+service+".toml", func(text string) (string, error) { return set(text, "tls-dir", dir) })
-	if err != nil {
+	if _, err := c.join(s, role); err != nil {
 		return err
 	}
 	if err := c.follow(s, own, service); err != nil {
 		return err
 	}
-	return c.follow(s, c.manual.start[0][last:], service)
+	return c.follow(s, c.manual.start[0][check:], service)
 }
 
 // join gets a server the certificate of a role, and returns what the command said. The first
@@ -107,7 +106,22 @@ func (c *cluster) gateways() error {
 		if err := c.secrets(s); err != nil {
 			return err
 		}
+		if err := c.keyring(s); err != nil {
+			return err
+		}
 		return c.configure(s, "gateway", "gateway", nil)
+	})
+}
+
+// keyring creates the keyring on the first gateway and copies it to the others.
+func (c *cluster) keyring(s *server) error {
+	const file = "/etc/ashlar/keyring"
+	if _, err := s.sh("ashlar keyring add --keyring " + file); err != nil {
+		return err
+	}
+	return s.change(file, func(string) (string, error) {
+		first, err := os.ReadFile(c.servers[0].path(file))
+		return string(first), err
 	})
 }
 

@@ -206,7 +206,22 @@ func (c *cluster) rolling(ctx context.Context, order []string, change func(s *se
 }
 
 func (c *cluster) restartAll(ctx context.Context) error {
-	return c.rolling(ctx, []string{"daemon", "placement", "gateway"}, func(*server, string) error { return nil })
+	return c.rolling(ctx, []string{"daemon", "placement", "gateway"}, waive)
+}
+
+// waive adds the lines that the check offers for a cluster without certificates and keyring.
+func waive(s *server, service string) error {
+	file, lines := "/etc/ashlar/"+service+".toml", off
+	if service == "gateway" {
+		lines += "default-encryption = \"none\"\n"
+	}
+	_, err := s.sh("ashlar config check " + file)
+	for line := range strings.Lines(lines) {
+		if err == nil || !strings.Contains(err.Error(), strings.TrimSpace(line)) {
+			return errors.Join(errors.New("the check does not offer "+line), err)
+		}
+	}
+	return s.change(file, func(text string) (string, error) { return lines + text, nil })
 }
 
 // moveOrder is the order in which a running cluster gets certificates.
@@ -215,17 +230,16 @@ var moveOrder = []string{"placement", "daemon", "gateway"}
 // certify gives every service its certificate. The services still accept unencrypted connections.
 func (c *cluster) certify(ctx context.Context) error {
 	return c.rolling(ctx, moveOrder, func(s *server, service string) error {
-		dir, err := c.joinDir(s, roles[service])
-		if err != nil {
+		if _, err := c.join(s, roles[service]); err != nil {
 			return err
 		}
 		return s.change("/etc/ashlar/"+service+".toml", func(text string) (string, error) {
-			return "tls-dir = " + dir + "\n" + prefer + text, nil
+			return strings.Replace(text, off, prefer, 1), nil
 		})
 	})
 }
 
-const prefer = "tls-mode = \"prefer\"\n"
+const off, prefer = "tls-mode = \"off\"\n", "tls-mode = \"prefer\"\n"
 
 // demand makes the services reject unencrypted connections.
 func (c *cluster) demand(ctx context.Context) error {

@@ -32,11 +32,11 @@ func Check(path string) (service string, remarks []string, err error) {
 	}
 	switch service {
 	case "placement":
-		remarks, err = check(path, service, checkPlacement)
+		remarks, err = check(path, service, (*placement.Config).Check)
 	case "daemon":
-		remarks, err = check(path, service, checkDaemon)
+		remarks, err = check(path, service, (*daemon.Config).Check)
 	default:
-		remarks, err = check(path, service, checkGateway)
+		remarks, err = check(path, service, (*s3gw.Config).Check)
 	}
 	return service, remarks, err
 }
@@ -48,7 +48,9 @@ func check[T any](path, service string, validate func(*T) error) ([]string, erro
 		return nil, err
 	}
 	remarks := append(f.Remarks(&cfg), unreadable(path, service, &cfg)...)
-	return remarks, errors.Join(f.Explain(errors.Join(validate(&cfg), checkListeners(listenersOf(&cfg)))), f.Ineffective(&cfg))
+	_, unprotected := f.Unprotected(&cfg)
+	wrong := errors.Join(validate(&cfg), checkIdentity(internalTLSOf(&cfg)), checkListeners(listenersOf(&cfg)))
+	return remarks, errors.Join(f.Explain(wrong), unprotected, f.Ineffective(&cfg))
 }
 
 // Existing returns the files of services that a directory has.
@@ -88,25 +90,13 @@ func serviceOf(path string) (string, error) {
 	return best, nil
 }
 
-func checkPlacement(c *placement.Config) error {
-	return errors.Join(c.Check(), checkIdentity(c.TLSDir, c.TLSMode, secure.RolePlacement))
-}
-
-func checkDaemon(c *daemon.Config) error {
-	return errors.Join(c.Check(), checkIdentity(c.TLSDir, c.TLSMode, secure.RoleStorage))
-}
-
-func checkGateway(c *s3gw.Config) error {
-	return errors.Join(c.Check(), checkIdentity(c.TLSDir, c.TLSMode, secure.RoleGateway))
-}
-
 // checkIdentity reads the certificate for internal TLS, if this user may: it may be readable only by
 // the service.
-func checkIdentity(dir, mode string, role secure.Role) error {
-	if secure.CheckTLS(dir, mode) != nil {
+func checkIdentity(t internalTLS) error {
+	if secure.CheckTLS(*t.dir, t.mode) != nil || !exists(filepath.Join(*t.dir, secure.CertificateFile)) {
 		return nil // already reported
 	}
-	_, err := secure.OpenRenewable(dir, mode, role, nil)
+	_, err := secure.OpenRenewable(*t.dir, t.mode, t.role, nil)
 	if e := (*ashlar.Error)(nil); errors.As(err, &e) && !errors.Is(err, fs.ErrPermission) {
 		return ashlar.E("settings: config", e.Subject, ashlar.Invalid, e.Err)
 	}

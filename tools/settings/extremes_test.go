@@ -105,10 +105,11 @@ func TestExtremeValues(t *testing.T) {
 	for _, of := range []string{"user", "bucket", "users.*", "buckets.*"} {
 		table["gateway.rates."+of+".requests-per-second"], table["gateway.rates."+of+".bytes-per-second"] = rate, rate
 	}
+	const off = "tls-mode = 'off'\n"
 	files := map[string]string{
-		"daemon":    host,
-		"placement": "name = 'p1'\ndir = '/nonexistent/p1'\ncluster = 'c'\npeers.p1 = 'http://127.0.0.1:1'\nrpc.p1 = '127.0.0.1:2'\n",
-		"gateway":   "listen = '127.0.0.1:1'\nplacement = ['p:1']\n",
+		"daemon":    off + host,
+		"placement": off + "name = 'p1'\ndir = '/nonexistent/p1'\ncluster = 'c'\npeers.p1 = 'http://127.0.0.1:1'\nrpc.p1 = '127.0.0.1:2'\n",
+		"gateway":   off + "default-encryption = 'none'\nlisten = '127.0.0.1:1'\nplacement = ['p:1']\n",
 	}
 	target := "[[replication]]\nname = 'r'\nendpoint = 'http://127.0.0.1:1'\naccess-key = 'key'\nsecret-file = '" + write(t, "secret", "a secret") + "'\n"
 	const provider = "ldap = {urls = ['ldap://127.0.0.1:1'], user-base = 'dc=test', policies = {'cn=g' = ['p']}}\nsign-on."

@@ -19,6 +19,7 @@ import (
 	"ashlar/daemon/rollcall"
 	"ashlar/diskmgr/smart"
 	"ashlar/placement"
+	"ashlar/placement/wire"
 	"ashlar/s3gw"
 	"ashlar/s3gw/s3"
 )
@@ -64,7 +65,7 @@ func TestManualHasTheDefaults(t *testing.T) {
 	if err := host.Check(); err != nil {
 		t.Fatal(err)
 	}
-	daemonWant := map[string]any{"engine": "auto", "writers": 0, "missing-after": rollcall.DefaultSettle, "smart-dir": smart.Dir}
+	daemonWant := map[string]any{"engine": "auto", "writers": 0, "tls-mode": wire.TLSRequire, "missing-after": rollcall.DefaultSettle, "smart-dir": smart.Dir}
 	for i, f := range reflect.VisibleFields(given.Type()) {
 		if value := reflect.ValueOf(host).Field(i); given.Field(i).IsZero() && !value.IsZero() && f.Name != "Rack" {
 			daemonWant[f.Tag.Get("toml")] = value.Interface()
@@ -75,6 +76,7 @@ func TestManualHasTheDefaults(t *testing.T) {
 	}
 	want := map[string]map[string]any{"daemon": daemonWant, "placement": newClusterDefaults(t), "gateway": {
 		"region": source(t, "s3gw/buckets.go", `const usEast1 = (.*)`), "any-region": false, "signature-v2": false,
+		"tls-mode": wire.TLSRequire, "default-encryption": "AES256",
 		"console-unencrypted": false, "notify.unencrypted": false,
 		"shutdown-delay":     time.Duration(source(t, "s3gw/gateway.go", `shutdownDelay = (.*)`).(int64)),
 		"shutdown-grace":     time.Duration(source(t, "s3gw/gateway.go", `shutdownGrace = (.*)`).(int64)),
@@ -111,7 +113,7 @@ func TestManualHasTheDefaults(t *testing.T) {
 
 // newClusterDefaults reads what a new cluster gets from the function that fills it in.
 func newClusterDefaults(t *testing.T) map[string]any {
-	want := map[string]any{}
+	want := map[string]any{"tls-mode": wire.TLSRequire}
 	for f := range reflect.TypeFor[placement.NewCluster]().Fields() {
 		if f.Name == "ExpectDisks" {
 			want["new-cluster.expect-disks"] = int(ashlar.Code{K: 8, M: 4}.Pieces())

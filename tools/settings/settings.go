@@ -27,9 +27,12 @@ import (
 type File struct {
 	Path string
 	text []byte
+
+	defaultTLSDir bool // Read has set the configuration's TLSDir
 }
 
-// Read decodes the file at path into a pointer to a configuration.
+// Read decodes the file at path into a pointer to a configuration. That of a service gets the default
+// tls-dir, unless it has tls-mode = "off".
 func Read(path string, into any) (*File, error) {
 	text, err := textfile.Read(path)
 	if err != nil {
@@ -41,6 +44,7 @@ func Read(path string, into any) (*File, error) {
 	var bad *toml.DecodeError
 	switch {
 	case err == nil:
+		f.setDefaults(into)
 		return f, nil
 	case errors.As(err, &unknown):
 		var all []error

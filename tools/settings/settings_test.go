@@ -2,9 +2,11 @@ package settings
 
 import (
 	"encoding/binary"
+	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -25,6 +27,33 @@ func write(t *testing.T, name, text string) string {
 		t.Fatal(err)
 	}
 	return path
+}
+
+// checkWaived is Check for a file that needs no certificate and no encryption key, unless its text
+// is about those. The lines that say so are not counted in the messages.
+func checkWaived(t *testing.T, name, text string) (service string, remarks []string, err error) {
+	t.Helper()
+	tls, keys := "tls-mode = 'off'", ""
+	if strings.Contains(text, "tls-dir") || strings.Contains(text, "tls-mode") {
+		tls = ""
+	}
+	if strings.HasPrefix(name, "g") && !strings.Contains(text, "default-encryption") {
+		keys = "default-encryption = 'none'"
+	}
+	renumber := func(message string) string {
+		return regexp.MustCompile(`line \d+`).ReplaceAllStringFunc(message, func(line string) string {
+			n, _ := strconv.Atoi(strings.TrimPrefix(line, "line "))
+			return "line " + strconv.Itoa(n-2)
+		})
+	}
+	service, remarks, err = Check(write(t, name, tls+"\n"+keys+"\n"+text))
+	for i := range remarks {
+		remarks[i] = renumber(remarks[i])
+	}
+	if err != nil {
+		err = errors.New(renumber(err.Error()))
+	}
+	return service, remarks, err
 }
 
 func inUTF16(text string, order binary.AppendByteOrder) string {
@@ -140,10 +169,11 @@ func TestCheckRejectsWhatTheServiceWould(t *testing.T) {
 		{"gateway.toml", gateway + "console = '127.0.0.1:9002'", "gateway", ""},
 		{"gateway.toml", gateway + "console = ':9002'", "gateway", ", line 3: console: other machines can reach this address"},
 		{"gateway.toml", gateway + "console = '9002'", "gateway", "such as 127.0.0.1:9002"},
-		{"gateway.toml", gateway + "tls-dir = '/nonexistent/tls'", "gateway", ", line 3: tls-dir: stat /nonexistent/tls/ca.crt"},
-		{"daemon.toml", host + "tls-dir = '/nonexistent/tls'", "daemon", "`ashlar cert join` makes the files"},
-		{"placement.toml", "tls-dir = '/nonexistent/tls'\ntls-mode = 'maybe'\n" + member, "placement", "want require or prefer"},
-		{"gateway.toml", gateway + "tls-mode = 'prefer'", "gateway", "no effect without tls-dir"},
+		{"gateway.toml", gateway + "tls-dir = '/nonexistent/tls'", "gateway", ", line 3: the gateway service does not start without a certificate, and /nonexistent/tls has none"},
+		{"daemon.toml", host + "tls-dir = '/nonexistent/tls'", "daemon", "ashlar cert token --role storage"},
+		{"placement.toml", "tls-dir = '/nonexistent/tls'\ntls-mode = 'maybe'\n" + member, "placement", "want require, prefer or off"},
+		{"gateway.toml", gateway + "tls-mode = 'off'\ntls-dir = '/d'", "gateway", `line 3: tls-mode = "off" contradicts tls-dir`},
+		{"gateway.toml", gateway + "keyring-file = '/nonexistent/k'", "gateway", "run `ashlar keyring add --keyring /nonexistent/k`"},
 		{"gateway.toml", gateway + "root-secret-file = '/nonexistent/s'", "gateway", ", line 3: root-secret-file: open /nonexistent/s"},
 		{"gateway.toml", gateway + "root-secret-file = '" + secret + "'", "gateway", "no root key"},
 		{"gateway.toml", gateway + "[rates]\nuser = {requests-per-second = -1}", "gateway", ", line 3: rates: user: a rate is a number above 0"},
@@ -163,9 +193,26 @@ func TestCheckRejectsWhatTheServiceWould(t *testing.T) {
 		{"placement.toml", member + "metrics = ':2'", "placement", "the port is that of rpc"},
 		{"placement.toml", member + "new-cluster.groups = 1048576", "placement", "a map that is too large"},
 	} {
-		service, _, err := Check(write(t, c.file, c.text))
+		service, _, err := checkWaived(t, c.file, c.text)
 		if service != c.service || (err == nil) != (c.says == "") || err != nil && !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s %q: %s, %v\nwant %s, %s", c.file, c.text, service, err, c.service, c.says)
+		}
+	}
+}
+
+func TestDefaultOfTLSDir(t *testing.T) {
+	for _, c := range []struct {
+		cfg        any
+		text, want string
+	}{
+		{&placement.Config{}, "dir = '/p'", "/p/tls"},
+		{&daemon.Config{}, "dir = '/d'\ntls-mode = 'prefer'", "/d/tls"},
+		{&daemon.Config{}, "dir = '/d'\ntls-dir = '/own'", "/own"},
+		{&daemon.Config{}, "dir = '/d'\ntls-mode = 'off'", ""},
+		{&s3gw.Config{}, "", "/var/lib/ashlar/gateway/tls"},
+	} {
+		if _, err := Read(write(t, "file.toml", c.text), c.cfg); err != nil || *internalTLSOf(c.cfg).dir != c.want {
+			t.Errorf("%q: %q, %v; want %q", c.text, *internalTLSOf(c.cfg).dir, err, c.want)
 		}
 	}
 }
@@ -198,7 +245,7 @@ func TestWhatHasNoEffectIsSaid(t *testing.T) {
 		{"gateway.toml", gateway + "root-access-key = 'k'\nroot-secret-file = '" + short + "'", "line 4: root-secret-file names a secret of less than 16"},
 		{"gateway.toml", gateway + "root-access-key = 'k'\nroot-secret-file = '" + open + "'", "line 4: root-secret-file names a file that everybody may read"},
 	} {
-		_, remarks, err := Check(write(t, c.file, c.text))
+		_, remarks, err := checkWaived(t, c.file, c.text)
 		if err != nil || len(remarks) != 1 || !strings.HasPrefix(remarks[0], c.says) {
 			t.Errorf("%q: %q, %v; want %s", c.text, remarks, err, c.says)
 		}
@@ -212,8 +259,7 @@ func TestSecretsAsEditorsSaveThem(t *testing.T) {
 		"\uFEFF" + long + "\r\n": "", inUTF16(long, binary.LittleEndian): "",
 		"\uFEFFhunter2": "less than 16", long + "\n# of the cluster": "several lines",
 	} {
-		path := write(t, "gateway.toml", "listen = ':1'\nplacement = ['p:1']\nroot-access-key = 'k'\nroot-secret-file = '"+write(t, "secret", content)+"'")
-		_, remarks, err := Check(path)
+		_, remarks, err := checkWaived(t, "gateway.toml", "listen = ':1'\nplacement = ['p:1']\nroot-access-key = 'k'\nroot-secret-file = '"+write(t, "secret", content)+"'")
 		if said := strings.Join(remarks, "\n"); err != nil || (said == "") != (says == "") || !strings.Contains(said, says) || strings.Contains(said, "hunter2") {
 			t.Errorf("%q: %q, %v; want %q", content, said, err, says)
 		}

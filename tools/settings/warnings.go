@@ -9,8 +9,6 @@ import (
 	"ashlar/placement"
 	secure "ashlar/placement/wire"
 	"ashlar/s3gw"
-	"ashlar/s3gw/keyring"
-	"ashlar/s3gw/store"
 )
 
 // Warnings names the protections that a valid configuration file leaves off.
@@ -37,23 +35,14 @@ func Warnings(path string) ([]string, error) {
 	}
 	var c s3gw.Config
 	_, err = Read(path, &c)
-	warnings := tlsWarnings(c.TLSDir, c.TLSMode)
-	if c.DefaultEncryption == "" && lacksSSES3Key(&c) {
-		remedy := "add an sse-s3 line to keyring-file or set vault.sse-s3-key"
-		if c.Vault != nil {
-			remedy = "set vault.sse-s3-key (with [vault], an sse-s3 line in keyring-file does not replace it)"
-		}
-		warnings = append(warnings, "new buckets are not encrypted, and writes with SSE-S3 are rejected, also in existing buckets that use it by default, "+
-			"because there is no SSE-S3 key: "+remedy+`; default-encryption = "none" only turns this warning off`)
-	}
-	return warnings, err
+	return tlsWarnings(c.TLSDir, c.TLSMode), err
 }
 
 func tlsWarnings(dir, mode string) (warnings []string) {
-	switch {
-	case dir == "":
-		return []string{"internal traffic is unauthenticated and unencrypted, because tls-dir is not set: see docs/tasks/security.md"}
-	case mode == secure.TLSPrefer:
+	switch mode {
+	case secure.TLSOff:
+		return []string{`internal traffic is unauthenticated and unencrypted, because of tls-mode = "off": see docs/tasks/security.md`}
+	case secure.TLSPrefer:
 		warnings = append(warnings, `internal traffic is unauthenticated, because tls-mode = "prefer" accepts connections without a certificate: remove it once all services have one`)
 	}
 	if id, err := secure.OpenRenewable(dir, mode, "", nil); err == nil && id.Expired() { // Check reports the error
@@ -61,16 +50,4 @@ func tlsWarnings(dir, mode string) (warnings []string) {
 			id.Certificate().NotAfter.UTC().Format(time.DateOnly)))
 	}
 	return warnings
-}
-
-// lacksSSES3Key is false for a keyring that cannot be read: Check reports that.
-func lacksSSES3Key(c *s3gw.Config) bool {
-	switch {
-	case c.Vault != nil:
-		return c.Vault.SSES3Key == ""
-	case c.KeyringFile == "":
-		return true
-	}
-	r, err := keyring.Read(c.KeyringFile)
-	return err == nil && !r.Seals(store.SSES3)
 }

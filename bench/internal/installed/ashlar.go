@@ -21,10 +21,7 @@ const directReads = "from the disks, with direct I/O and no read cache"
 // too, because the dev clusters of earlier releases cannot have the settings of setup.
 func (s *side) ashlarProcesses(ctx context.Context) error {
 	s.About = "separate processes"
-	form := []string{"--processes", "--gateways", "1", "--service-program", s.program}
-	if s.TLS != TLSNone {
-		form = append(form, "--tls-inside")
-	}
+	form := []string{"--processes", "--gateways", "1", "--service-program", s.program, fmt.Sprint("--tls-inside=", s.TLS != TLSNone)}
 	if err := s.ashlar(ctx, form...); err != nil {
 		return err
 	}
@@ -56,7 +53,7 @@ func (s *side) ashlarUncompressed(ctx context.Context) error {
 // ashlarProcess starts all services in one process.
 func (s *side) ashlarProcess(ctx context.Context) error {
 	s.About = "all services in one process, without internal TLS"
-	return s.ashlar(ctx)
+	return s.ashlar(ctx, "--tls-inside=false")
 }
 
 // ashlar runs `ashlar dev` with the settings that `ashlar setup` chooses for SSDs.

@@ -72,3 +72,6 @@ func (r *Installer) SetAside(path string, wanted []byte) error {
 
 // Timestamp returns the time for the name of a file that is set aside.
 func Timestamp() string { return time.Now().UTC().Format("20060102T150405.000") }
+
+// tlsOff matches the line that keeps a service from using its certificate.
+var tlsOff = regexp.MustCompile(`(?m)^[ \t]*tls-mode[ \t]*=[ \t]*["']off["'].*\n?`)

@@ -78,7 +78,7 @@ func (r *Installer) replaceSaved(ctx context.Context) error {
 		}
 		err := r.EditConfig(s, func(text []byte) []byte {
 			own["tls-dir"] = r.TLSDir(s)
-			text = setKeys(text, own)
+			text = setKeys(tlsOff.ReplaceAll(text, nil), own)
 			if s == DaemonService {
 				text = SetValue(setKey(text, "name", rec.Name), "disks", quoteAll(r.configuredDisks(linkDir)))
 			}

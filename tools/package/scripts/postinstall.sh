@@ -45,6 +45,15 @@ for service in ashlar-daemon ashlar-placement ashlar-gateway; do
 		running="$running $service"
 	fi
 done
+# Also for services that are stopped. The check changes nothing, and its result does not fail the installation.
+if [ $first = no ] || [ -n "$running" ]; then
+	for service in placement daemon gateway; do
+		file=/etc/ashlar/$service.toml
+		if [ -f $file ] && ! timeout 60 ashlar config check $file; then
+			echo "ashlar: CORRECT $file BEFORE ashlar-$service OR THIS SERVER RESTARTS. 'ashlar config check' repeats the check."
+		fi
+	done
+fi
 if [ -n "$running" ]; then
 	echo "ashlar: still running the previous version:$running"
 	echo "ashlar: restart ashlar-daemon on all servers first, then ashlar-placement, then ashlar-gateway."

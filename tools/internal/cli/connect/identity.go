@@ -18,6 +18,7 @@ import (
 	placement "ashlar/placement/client"
 	"ashlar/placement/wire"
 	"ashlar/s3gw/textfile"
+	"ashlar/tools/settings"
 )
 
 // Where commands find the cluster, and who they are.
@@ -33,7 +34,8 @@ const (
 type ServiceFiles struct {
 	Placement []string          `toml:"placement"`
 	RPC       map[string]string `toml:"rpc"`
-	TLSDir    string            `toml:"tls-dir"`
+	Dir       string            `toml:"dir"`
+	TLSDir    string            `toml:"tls-dir"` // also the default, if that exists
 	TLSMode   string            `toml:"tls-mode"`
 }
 
@@ -53,6 +55,13 @@ func Configured() (*ServiceFiles, error) {
 		cfg := &ServiceFiles{}
 		if err := toml.Unmarshal(b, cfg); err != nil {
 			return nil, fmt.Errorf("%s cannot be read: ask ashlar config check", path)
+		}
+		if cfg.TLSDir == "" && cfg.TLSMode != wire.TLSOff {
+			// Without that directory, services of an earlier release may still run here without TLS.
+			dir := settings.DefaultTLSDir(name, cfg.Dir)
+			if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+				cfg.TLSDir = dir
+			}
 		}
 		cfg.Placement = slices.AppendSeq(cfg.Placement, maps.Values(cfg.RPC))
 		if cfg.Placement != nil {
@@ -84,9 +93,9 @@ func OwnIdentity() (*wire.Identity, error) {
 		}
 	}
 	switch {
-	case dir == "":
+	case dir == "" || mode == wire.TLSOff:
 		return nil, nil
-	case mode == "" && cfg.TLSDir == "" && cfg.Placement != nil:
+	case mode == "" && cfg.TLSMode == wire.TLSOff:
 		mode = wire.TLSPrefer // the services here have no certificates yet
 	case mode == "":
 		mode = cfg.TLSMode

@@ -91,7 +91,7 @@ func (q *Quorum) Await(ctx context.Context, will func(*topology.Map) bool) (*top
 	ask, cancel := context.WithTimeout(ctx, mapTimeout/3)
 	defer cancel()
 	if _, err := q.Status(ask); err != nil {
-		return nil, fmt.Errorf("cannot use the placement quorum at %v: %w\nIf the cluster uses TLS, run `ashlar cert join` on this server and set tls-dir in the service's configuration", q.members, err)
+		return nil, fmt.Errorf("cannot use the placement quorum at %v: %w\nIf the cluster uses TLS, run `ashlar cert token --role operator` on a placement member, and the command that it prints on this server", q.members, err)
 	}
 	return nil, fmt.Errorf("the placement quorum at %v responds, but the cluster is not ready for this: `ashlar status` shows what it waits for", q.members)
 }

@@ -23,7 +23,7 @@ const (
 	TimedOut    = 5
 	Degraded    = 10
 	AtRisk      = 11
-	Config      = 78 // of a service under systemd: a restart cannot help
+	Config      = 78 // of a service: a restart cannot help
 	Interrupted = 130
 )
 

@@ -83,7 +83,7 @@ func (o Options) Token(out, notes io.Writer, join, role string, life time.Durati
 	}
 	addr := cmp.Or(s.RPC[s.Name], "ADDRESS")
 	_, err = fmt.Fprintf(out, "%s %s %s\n", join, token, addr)
-	fmt.Fprintf(notes, "Run this on the new server within %v. It works once, while this placement member runs with tls-dir.\n", life)
+	fmt.Fprintf(notes, "Run this on the new server within %v. It works once, while this placement member runs with its certificate.\n", life)
 	return err
 }
 

@@ -19,20 +19,20 @@ import (
 	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/config/fileaccess"
+	"ashlar/tools/settings"
 )
 
 // place says where a role has its certificate on a server.
 type place struct {
 	service string // whose file in /etc/ashlar has the name and the directory
 	user    string // who owns the files
-	dir     string // if the file does not say
 }
 
 var places = map[wire.Role]place{
-	wire.RolePlacement: {"placement", "ashlar-placement", "/var/lib/ashlar/placement/tls"},
-	wire.RoleStorage:   {"daemon", "ashlar", "/var/lib/ashlar/daemon/tls"},
-	wire.RoleGateway:   {"gateway", "ashlar-gateway", "/var/lib/ashlar/gateway/tls"},
-	wire.RoleOperator:  {"", "", connect.OperatorDir},
+	wire.RolePlacement: {"placement", "ashlar-placement"},
+	wire.RoleStorage:   {"daemon", "ashlar"},
+	wire.RoleGateway:   {"gateway", "ashlar-gateway"},
+	wire.RoleOperator:  {},
 }
 
 // Options say whose certificate is meant, where the configuration does not.
@@ -41,9 +41,11 @@ type Options struct{ Config, Name, Dir string }
 // service is what a service's file says of itself.
 type service struct {
 	path    string            // of the file, empty if there is none
-	says    bool              // tls-dir is set there
+	uses    string            // the directory in which the service looks for its certificate
 	Name    string            `toml:"name"`
 	Cluster string            `toml:"cluster"`
+	Dir     string            `toml:"dir"`
+	TLSMode string            `toml:"tls-mode"`
 	TLSDir  string            `toml:"tls-dir"`
 	RPC     map[string]string `toml:"rpc"`
 	Members []string          `toml:"placement"`
@@ -64,10 +66,14 @@ func (o Options) service(role wire.Role) (service, error) {
 			if err := toml.Unmarshal(b, &s); err != nil {
 				return s, fmt.Errorf("%s cannot be read: ask ashlar config check", path)
 			}
-			s.path, s.says = path, s.TLSDir != ""
+			s.path = path
 		}
 	}
-	s.Name, s.TLSDir = cmp.Or(o.Name, s.Name), cmp.Or(o.Dir, s.TLSDir, at.dir)
+	s.uses = cmp.Or(s.TLSDir, settings.DefaultTLSDir(at.service, s.Dir))
+	if role == wire.RoleOperator {
+		s.uses = cmp.Or(s.TLSDir, connect.OperatorDir)
+	}
+	s.Name, s.TLSDir = cmp.Or(o.Name, s.Name), cmp.Or(o.Dir, s.uses)
 	if s.Name == "" {
 		host, err := os.Hostname()
 		if err != nil {
@@ -80,10 +86,14 @@ func (o Options) service(role wire.Role) (service, error) {
 
 // keep saves the files for the user of the service, and says what is left to do.
 func (s service) keep(out io.Writer, files pki.Files, role wire.Role, replace bool) error {
+	own := s.TLSDir
+	if _, err := os.Stat(s.Dir); errors.Is(err, fs.ErrNotExist) && filepath.Dir(s.TLSDir) == filepath.Clean(s.Dir) && s.Dir != "" {
+		own = s.Dir // Save creates the state directory too
+	}
 	if err := files.Save(s.TLSDir, replace); err != nil {
 		return exit.RejectedIf(err, ashlar.Exists)
 	}
-	if err := fileaccess.Own(s.TLSDir, places[role].user); err != nil {
+	if err := fileaccess.Own(own, places[role].user); err != nil {
 		return err
 	}
 	certs, err := wire.ParseCertificates(files.Certificate)
@@ -99,10 +109,19 @@ func (s service) keep(out io.Writer, files pki.Files, role wire.Role, replace bo
 		renewed = "Commands renew it, and so does ashlar-renew.timer in " + connect.OperatorDir + "."
 	}
 	fmt.Fprintf(out, "%s has its certificate in %s. It is good until %s. %s\n", who, s.TLSDir, certs[0].NotAfter.Format(time.DateOnly), renewed)
-	if role != wire.RoleOperator && !s.says {
-		file := cmp.Or(s.path, filepath.Join(connect.ConfigDir, places[role].service+".toml"))
-		fmt.Fprintf(out, "Write this into %s, above the first [table], and restart the service:\n\n  tls-dir = %q\n\n"+
-			"If the cluster already runs without certificates, follow \"Enable TLS in a running cluster\" in docs/tasks/security.md.\n", file, s.TLSDir)
+	if role != wire.RoleOperator {
+		s.advise(out, cmp.Or(s.path, filepath.Join(connect.ConfigDir, places[role].service+".toml")))
 	}
 	return nil
+}
+
+// advise says what the service's file needs for the new certificate to be used.
+func (s service) advise(out io.Writer, file string) {
+	if s.TLSMode == wire.TLSOff {
+		fmt.Fprintf(out, "%s has tls-mode = \"off\". In a running cluster, change it to \"prefer\" and restart the service: "+
+			"see \"Enable TLS in a running cluster\" in docs/tasks/security.md. In a new cluster, remove that line.\n", file)
+	}
+	if s.TLSDir != s.uses || s.path == "" { // a file that is written later may have another dir
+		fmt.Fprintf(out, "To use this certificate, write this into %s, above the first [table]:\n\n  tls-dir = %q\n", file, s.TLSDir)
+	}
 }

@@ -10,9 +10,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -60,6 +62,30 @@ func Edit(name string, change func([]byte) ([]byte, error)) error {
 		owner := info.Sys().(*syscall.Stat_t)
 		_, err := f.Write(text)
 		return errors.Join(err, f.Chown(int(owner.Uid), int(owner.Gid)))
+	})
+}
+
+// Create writes a keyring that does not exist yet, for root and the gateway's group. If the file
+// exists, the error is fs.ErrExist.
+func Create(path string, text []byte) error {
+	dir, err := fileaccess.Lock(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	defer fileaccess.Unlock(dir)
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+		return cmp.Or(err, fs.ErrExist)
+	}
+	mode, gid := fs.FileMode(0o600), -1
+	if gateway, err := fileaccess.Lookup("ashlar-gateway"); err == nil && os.Geteuid() == 0 {
+		mode = 0o640
+		if gid, err = strconv.Atoi(gateway.GID); err != nil {
+			return err
+		}
+	}
+	return ashlar.ReplaceFile(path, mode, func(f *os.File) error {
+		_, err := f.Write(text)
+		return errors.Join(err, f.Chown(-1, gid))
 	})
 }
 

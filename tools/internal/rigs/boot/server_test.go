@@ -55,6 +55,7 @@ claim-blank = true`,
 metrics-listen = "10.0.0.2:9100"
 console = "10.0.0.2:9002"
 console-unencrypted = true
+default-encryption = "none"
 placement = ["10.0.0.1:7102"]
 shutdown-delay = "0s"`,
 }
@@ -129,7 +130,7 @@ func withServer(t *testing.T, f func(*server)) {
 	s.must(os.WriteFile(s.path("disk"), nil, 0o600))
 	s.must(os.Truncate(s.path("disk"), 256*ashlar.MiB))
 	for name, text := range configs {
-		s.must(os.WriteFile(s.path(name+".toml"), []byte("name = 's1'\n"+strings.ReplaceAll(text, "DIR", s.dir)), 0o600))
+		s.must(os.WriteFile(s.path(name+".toml"), []byte("name = 's1'\ntls-mode = 'off'\n"+strings.ReplaceAll(text, "DIR", s.dir)), 0o600))
 	}
 	defer s.close()
 	f(s)

@@ -76,7 +76,7 @@ func (c *cluster) write(name, text string) string {
 }
 
 func (c *cluster) placement() string {
-	return `placement = ["` + strings.Join(c.members, `", "`) + "\"]\n"
+	return `tls-mode = "off"` + "\n" + `placement = ["` + strings.Join(c.members, `", "`) + "\"]\n"
 }
 
 // start runs a service with the file of its name.
@@ -137,6 +137,7 @@ func (c *cluster) firstServer() (url string) {
 	c.members = []string{c.addr(1, memberPort)}
 	c.write("p1.toml", fmt.Sprintf(`name = "p1"
 cluster = "growth"
+tls-mode = "off"
 dir = %q
 peers = {p1 = "http://%s"}
 rpc = {p1 = %q}
