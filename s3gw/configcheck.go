@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	secure "ashlar/placement/wire"
+	"ashlar/s3gw/httpsca"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/oidc"
 	"ashlar/s3gw/internal/https/certfile"
@@ -99,6 +100,9 @@ func (c *Config) check() error {
 		}
 	}
 	report("", c.checkListeners())
+	for _, name := range c.TLSNames {
+		report("tls-names", httpsca.CheckName(name))
+	}
 	if len(c.Placement) == 0 {
 		report("placement", errors.New("placement is missing: list the members' addresses"))
 	}
@@ -153,6 +157,10 @@ func (c *Config) checkListeners() error {
 	switch {
 	case c.Listen == "" && c.TLSListen == "":
 		return errors.New("set listen, tls-listen, or both")
+	case c.TLSOwnCA && c.TLSCertFile+c.TLSKeyFile == "":
+		if c.TLSListen == "" || c.KeyringFile == "" {
+			return errors.New("tls-own-ca needs tls-listen, and keyring-file, which has the CA's secret")
+		}
 	case (c.TLSListen == "") != (c.TLSCertFile == "") || (c.TLSListen == "") != (c.TLSKeyFile == ""):
 		return errors.New("tls-listen, tls-cert-file and tls-key-file go together")
 	}
@@ -179,6 +187,9 @@ func (c *Config) checkFiles() error {
 	if c.TLSCertFile != "" && c.TLSKeyFile != "" {
 		_, err = certfile.Open(c.TLSCertFile, c.TLSKeyFile, time.Now, nil)
 		report(invalid("tls-cert-file", err))
+	} else if c.TLSOwnCA && err == nil && c.KeyringFile != "" {
+		_, err = c.ownCA()
+		report(invalid("tls-own-ca", err))
 	}
 	_, err = replicator.Open(c.Replication)
 	report(invalid("replication", withoutUnreadable(err)))

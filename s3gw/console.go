@@ -26,7 +26,7 @@ func (c *Config) CheckConsole() error {
 	if err != nil {
 		return fmt.Errorf("%w: want an address such as 127.0.0.1:9002", err)
 	}
-	if !isLocal(host) && c.TLSCertFile == "" && len(c.TrustedProxies) == 0 && !c.ConsoleUnencrypted {
+	if !isLocal(host) && !c.hasCertificate() && len(c.TrustedProxies) == 0 && !c.ConsoleUnencrypted {
 		return errors.New("other machines can reach this address, and there is no certificate: set tls-listen, tls-cert-file and tls-key-file, " +
 			"name the proxy that terminates TLS in trusted-proxies, or listen on 127.0.0.1")
 	}
@@ -97,7 +97,7 @@ func isLocal(host string) bool {
 
 func (c *Config) consoleBehindProxy() bool {
 	host, _, err := net.SplitHostPort(c.Console)
-	return err == nil && !isLocal(host) && c.TLSCertFile == "" && !c.ConsoleUnencrypted
+	return err == nil && !isLocal(host) && !c.hasCertificate() && !c.ConsoleUnencrypted
 }
 
 // openConsole opens the listener of the console, if there is to be one.
@@ -111,8 +111,8 @@ func (c *Config) openConsole(log *slog.Logger) ([]Door, error) {
 		return nil, ashlar.E(op, "console", ashlar.Unavailable, fmt.Errorf("%w: choose another address", err))
 	}
 	listener, scheme := Door{Listener: ln}, "http"
-	if host, _, _ := net.SplitHostPort(c.Console); !isLocal(host) && c.TLSCertFile != "" {
-		if listener, err = Secure(ln, c.TLSCertFile, c.TLSKeyFile, log); err != nil {
+	if host, _, _ := net.SplitHostPort(c.Console); !isLocal(host) && c.hasCertificate() {
+		if listener, err = c.secure(ln, log); err != nil {
 			ln.Close()
 			return nil, err
 		}

@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"time"
 
 	"ashlar"
 	"ashlar/internal/lateaddr"
+	"ashlar/s3gw/httpsca"
 	"ashlar/s3gw/internal/https/certfile"
+	"ashlar/s3gw/keyring"
 	"ashlar/systemd/notify"
 )
 
@@ -28,6 +31,33 @@ func Secure(ln net.Listener, certFile, keyFile string, log *slog.Logger) (Door, 
 		return Door{}, err
 	}
 	return Door{ln, cert.TLSConfig()}, nil
+}
+
+// hasCertificate reports whether the gateway can serve HTTPS.
+func (c *Config) hasCertificate() bool { return c.TLSCertFile != "" || c.TLSOwnCA }
+
+// secure prefers the certificate of the files to the cluster's own CA.
+func (c *Config) secure(ln net.Listener, log *slog.Logger) (Door, error) {
+	if c.TLSCertFile != "" {
+		return Secure(ln, c.TLSCertFile, c.TLSKeyFile, log)
+	}
+	ca, err := c.ownCA()
+	if err != nil {
+		return Door{}, invalid("tls-own-ca", err)
+	}
+	return Door{ln, ca.TLSConfig(time.Now, slices.Concat(httpsca.LocalNames(), c.TLSNames, []string{c.Name})...)}, nil
+}
+
+func (c *Config) ownCA() (*httpsca.CA, error) {
+	ring, err := keyring.Read(c.KeyringFile)
+	if err != nil {
+		return nil, err
+	}
+	secret, err := ring.HTTPSSecret()
+	if err != nil {
+		return nil, err
+	}
+	return httpsca.New(secret)
 }
 
 func (c *Config) awaitAddresses(ctx context.Context, log *slog.Logger) error {
@@ -54,7 +84,7 @@ func (c *Config) open(log *slog.Logger) (doors []Door, err error) {
 	}
 	if c.TLSListen != "" {
 		last := &doors[len(doors)-1]
-		secure, err := Secure(last.Listener, c.TLSCertFile, c.TLSKeyFile, log)
+		secure, err := c.secure(last.Listener, log)
 		if err != nil {
 			return doors, err
 		}

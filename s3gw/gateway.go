@@ -53,6 +53,10 @@ type Config struct {
 	// that lead to its root, and its key. Renewed files are taken within seconds.
 	TLSCertFile string `toml:"tls-cert-file"`
 	TLSKeyFile  string `toml:"tls-key-file"`
+	// TLSOwnCA serves TLSListen without those files, with certificates of the cluster's own CA; see package
+	// httpsca. TLSNames are the gateway's names and addresses besides those of its server.
+	TLSOwnCA bool     `toml:"tls-own-ca,omitempty"`
+	TLSNames []string `toml:"tls-names,omitempty"`
 	// MetricsListen is the address of /metrics, in the form of Prometheus, for whoever can
 	// reach it: name one that clients of S3 cannot. Empty: none.
 	MetricsListen string `toml:"metrics-listen,omitempty"`

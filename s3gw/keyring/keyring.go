@@ -8,6 +8,7 @@
 //	sse-s3  NAME  BASE64    seals for SSE-S3; the last line is the one in use
 //	kms     NAME  BASE64    a key that clients name with SSE-KMS
 //	default NAME            the key of SSE-KMS for those who name none
+//	https-ca BASE64         the secret of the cluster's own CA for HTTPS; it seals nothing
 //
 // Without a default it is the first kms key, and without one of those the key of SSE-S3,
 // which SSE-KMS knows as aws/s3/NAME. Clients may name a key by an ARN or an alias, too.
@@ -71,6 +72,7 @@ type Ring struct {
 	fallback    string // of kms
 	first       string // of kms
 	keys        []Key
+	httpsCA     []byte
 }
 
 // managed is put before the name of a key of SSE-S3 that seals for SSE-KMS.
@@ -126,6 +128,9 @@ func Parse(text []byte) (*Ring, error) {
 }
 
 func (r *Ring) line(f []string) error {
+	if f[0] == kindHTTPSCA && len(f) == 2 {
+		return r.httpsLine(f[1])
+	}
 	if f[0] == "default" && len(f) == 2 && r.fallback == "" {
 		r.fallback = f[1]
 		return nil

@@ -130,9 +130,19 @@ func (c *Client) Open(ctx context.Context, call Call) (*http.Response, error) {
 }
 
 // NewHTTP returns an HTTP client that keeps up to idle connections to each host, and trusts what
-// trust does, or else the system's roots. A connection fails if it moves no byte for the time
-// stall; if that is 0, only the context bounds a call.
+// trust does, or else the system's roots and AWS_CA_BUNDLE. A connection fails if it moves no byte for
+// the time stall; if that is 0, only the context bounds a call.
 func NewHTTP(trust *tls.Config, idle int, stall time.Duration) *http.Client {
+	var unusable error
+	if trust == nil {
+		trust, unusable = usualTrust()
+	}
+	proxy := func(r *http.Request) (*url.URL, error) {
+		if unusable != nil && r.URL.Scheme == "https" {
+			return nil, unusable
+		}
+		return webproxy.For(r)
+	}
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, network, address)
 		if err != nil || stall == 0 {
@@ -144,7 +154,7 @@ func NewHTTP(trust *tls.Config, idle int, stall time.Duration) *http.Client {
 	return &http.Client{
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
-			Proxy: webproxy.For, DialContext: dial, TLSClientConfig: trust, TLSHandshakeTimeout: connectTimeout,
+			Proxy: proxy, DialContext: dial, TLSClientConfig: trust, TLSHandshakeTimeout: connectTimeout,
 			MaxIdleConnsPerHost: idle, IdleConnTimeout: 15 * time.Second, ExpectContinueTimeout: time.Second,
 		},
 	}

@@ -33,10 +33,13 @@ survives. After you agree, it creates the CA, the keyring and the root key, writ
 /etc/ashlar, claims the disks and starts the services. It prints the endpoint, the root key, and
 the command for the other servers.
 
+Clients use HTTPS with the cluster's own CA, and a printed line makes another machine trust it.
+HTTP is on loopback only. --https moves a server that serves HTTP to other machines to this state.
+
 A disk that is not blank is never claimed. Running setup again is safe: it continues after a
 failure, and prints the root key and, on a placement member, a new token. In a later run, --address,
---listen, --console and the --tls flags change the configuration and restart the services that need
-it. The --alert flags work in any run, apply to the entire cluster, and send a test message.
+--listen, --https, --console and the --tls flags change the configuration and restart the services
+that need it. The --alert flags work in any run, apply to the entire cluster, and send a test message.
 A later run claims no additional disks: use "ashlar disk claim" for those.
 
 --recover brings back a server that has lost its system disk, from its data disks. A single
@@ -47,6 +50,7 @@ If all servers of a cluster have lost theirs, begin on one with --keyring and --
 installation and makes its disks blank. It does not overwrite the objects' bytes.`,
 		Example: `  ashlar setup
   ashlar setup --console
+  ashlar setup --tls-name s3.example.org
   ashlar setup --alert-mail-to ops@example.org --alert-mail-server smtp.example.org:587
   ashlar setup --disk /srv/ashlar
   ashlar setup --servers 3
@@ -124,9 +128,11 @@ installation and makes its disks blank. It does not overwrite the objects' bytes
 	f.StringSliceVar(&o.Disks, "disk", nil, "`DEVICE`, directory or pattern to use; can be repeated (default: all blank disks)")
 	directoryFlags(f, &o.Directory)
 	f.DurationVar(&o.Measure, "measure", 20*time.Second, "duration of the disks' baseline benchmark; 0 skips it")
-	f.StringVar(&o.Listen, "listen", "", "address of S3 over HTTP (default :9000)")
-	f.StringVar(&o.TLSListen, "tls-listen", "", "address of S3 over HTTPS (default :443, with the two files)")
-	f.StringVar(&o.TLSCertFile, "tls-cert-file", "", "PEM `FILE` with the certificate chain for HTTPS")
+	f.StringVar(&o.Listen, "listen", "", "address of S3 over unencrypted HTTP (default 127.0.0.1:9000)")
+	f.StringVar(&o.TLSListen, "tls-listen", "", "address of S3 over HTTPS (default :9443, or :443 with the two files)")
+	f.BoolVar(&o.HTTPS, "https", false, "in a later run: turn on HTTPS, and limit HTTP to loopback unless --listen is given")
+	f.StringSliceVar(&o.TLSNames, "tls-name", nil, "further DNS `NAME` or IP address that clients use with the cluster's own CA; can be repeated")
+	f.StringVar(&o.TLSCertFile, "tls-cert-file", "", "PEM `FILE` with the certificate chain for HTTPS, instead of the cluster's own CA")
 	f.StringVar(&o.TLSKeyFile, "tls-key-file", "", "PEM `FILE` with its private key")
 	f.BoolVar(&o.Console, "console", false, "turn on the web console on port 9002, also in a later run; without HTTPS, on loopback only")
 	addAlertFlags(f, "alert-")

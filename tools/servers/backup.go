@@ -22,11 +22,9 @@ func (c *cluster) setupInDirectory(s *server) error {
 		return err
 	}
 	out, err := s.sh("mount " + device + " /srv && mkdir /srv/ashlar && ashlar setup --yes --disk /srv/ashlar 2>&1")
-	keys := keysLine.FindStringSubmatch(out)
-	if err != nil || keys == nil {
-		return errors.Join(err, errors.New("setup printed no keys: "+out))
+	if err := errors.Join(err, c.adopt(s, out)); err != nil {
+		return err
 	}
-	c.secret = keys[2]
 	return c.store(s.s3())
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -30,7 +31,7 @@ func (c *cluster) awsAs(accessKey, secret, endpoint string, args ...string) erro
 }
 
 // s3 is the endpoint of the server's gateway.
-func (s *server) s3() string { return "http://" + s.ip + ":9000" }
+func (s *server) s3() string { return cmp.Or(s.endpoint, "http://"+s.ip+":9000") }
 
 // endpoints are those of all gateways.
 func (c *cluster) endpoints() (all []string) {

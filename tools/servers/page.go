@@ -35,6 +35,8 @@ func blocks(page, heading string, languages ...string) (found [][]string, err er
 // foreignDevice is a device of this machine that a server sees in /sys and does not have.
 var foreignDevice = regexp.MustCompile(`(?m)^/dev/\S+ .* not used: .*\n`)
 
+var certificateWords = regexp.MustCompile(`('-----BEGIN CERTIFICATE-----') .* ('-----END CERTIFICATE-----')`)
+
 // shown compares the outputs of a block's commands with the page, if the block shows output.
 // A difference fails the run only at its end, because no later step depends on it.
 func (c *cluster) shown(page, heading string, block int, outputs ...string) error {
@@ -48,6 +50,7 @@ func (c *cluster) shown(page, heading string, block int, outputs ...string) erro
 	}
 	for i, command := range below[block].Commands() {
 		out := foreignDevice.ReplaceAllString(strings.NewReplacer(echo...).Replace(outputs[i]), "")
+		out = certificateWords.ReplaceAllString(out, "$1 MIIC… $2")
 		c.outdated = errors.Join(c.outdated, command.Check(out, c.update))
 	}
 	return nil

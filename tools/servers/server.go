@@ -24,6 +24,7 @@ const bootTime = 2 * time.Minute
 // server is one container that boots systemd.
 type server struct {
 	name, ip string
+	endpoint string // as setup has printed it
 	root     string // its file system
 	group    string // the control group of all servers
 	disks    []*disk

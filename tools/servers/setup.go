@@ -11,9 +11,10 @@ import (
 )
 
 const (
-	singlePage    = "docs/start/single-server.md"
-	setupHeading  = "Set up the servers"
-	changeHeading = "Change a server, or start over"
+	singlePage     = "docs/start/single-server.md"
+	httpsPage      = "docs/reference/https.md"
+	certbotHeading = "Use another CA's certificate"
+	setupHeading   = "Set up the servers"
 )
 
 // certbot makes files as certbot does: links from live/ into archive/, both closed to all but root.
@@ -25,6 +26,7 @@ for f in privkey fullchain; do ln -s ../../archive/s3.example.org/${f}1.pem live
 
 var (
 	joinToken = regexp.MustCompile(`ashlar-server1\.\S+`)
+	trustLine = regexp.MustCompile(`export AWS_CA_BUNDLE=.*`)
 	keysLine  = regexp.MustCompile(`export AWS_ENDPOINT_URL=(\S+) .*AWS_SECRET_ACCESS_KEY=(\S+)`)
 )
 
@@ -75,12 +77,25 @@ func (c *cluster) setupUnshown(s *server, heading, page string, block int, token
 		return "", err
 	}
 	out, err := s.sh("printf '%s\\n' " + token + " y | " + blocks[block][0] + " --measure 1s 2>&1")
-	if keys := keysLine.FindStringSubmatch(out); keys != nil {
-		c.secret = keys[2]
-	} else if err == nil {
-		err = errors.New("setup printed no keys: " + out)
+	if err != nil {
+		return out, err
 	}
-	return out, err
+	return out, c.adopt(s, out)
+}
+
+// adopt gives this machine's client the endpoint, the secret and the CA that setup has printed.
+func (c *cluster) adopt(s *server, out string) error {
+	keys := keysLine.FindStringSubmatch(out)
+	if keys == nil {
+		return errors.New("setup printed no keys: " + out)
+	}
+	s.endpoint, c.secret = keys[1], keys[2]
+	line := trustLine.FindString(out)
+	if line == "" {
+		return nil
+	}
+	_, err := run("env", "HOME="+c.dir, "bash", "-ec", line+`; cat "$AWS_CA_BUNDLE" >> `+c.certificate())
+	return err
 }
 
 func (c *cluster) declined(s *server) error {
@@ -95,15 +110,14 @@ func (c *cluster) setupSingle(s *server) error {
 	if _, err := s.sh(fmt.Sprintf(certbot, s.ip)); err != nil {
 		return err
 	}
-	out, err := c.setup(s, "HTTPS", singlePage, 0, "")
-	if err != nil {
+	if _, err := c.setup(s, certbotHeading, httpsPage, 0, ""); err != nil {
 		return err
 	}
 	trusted, err := os.ReadFile(s.path("/etc/letsencrypt/archive/s3.example.org/fullchain1.pem"))
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.WriteFile(c.certificate(), trusted, 0o600), c.store(keysLine.FindStringSubmatch(out)[1]), c.read("https://"+s.ip))
+	return errors.Join(os.WriteFile(c.certificate(), trusted, 0o600), c.store(s.s3()), c.read("https://"+s.ip))
 }
 
 func (c *cluster) setupAgain(s *server) error {

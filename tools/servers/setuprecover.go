@@ -45,7 +45,7 @@ code=0; ashlar setup --yes --recover --keyring wrong || code=$?; test $code = 3;
 }
 
 func (c *cluster) httpsLater(s *server) error {
-	if _, err := c.setup(s, "HTTPS", singlePage, 0, ""); err != nil {
+	if _, err := c.setup(s, certbotHeading, httpsPage, 0, ""); err != nil {
 		return err
 	}
 	return c.read("https://" + s.ip)
@@ -77,7 +77,7 @@ func (c *cluster) startOver(s *server) error {
 	if err != nil || erase == "" || !strings.Contains(out, "OBJECTS") {
 		return errors.Join(err, errors.New("it does not say what is lost, and how to agree: "+out))
 	}
-	if err := c.shown(installPage, changeHeading, 0, out); err != nil {
+	if err := c.shown(portsPage, "Start over", 0, out); err != nil {
 		return err
 	}
 	if _, err := s.sh(erase); err != nil {

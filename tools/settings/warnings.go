@@ -35,7 +35,7 @@ func Warnings(path string) ([]string, error) {
 	}
 	var c s3gw.Config
 	_, err = Read(path, &c)
-	return tlsWarnings(c.TLSDir, c.TLSMode), err
+	return append(tlsWarnings(c.TLSDir, c.TLSMode), httpWarnings(&c)...), err
 }
 
 func tlsWarnings(dir, mode string) (warnings []string) {

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"sync"
 
 	"ashlar/s3gw/s3client"
 )
@@ -28,10 +29,10 @@ func (k Keys) Sign(ctx context.Context, endpoint string, c Call, stream io.Reade
 	return k.client(endpoint).Request(ctx, s3client.Call(c))
 }
 
-var httpClient = s3client.NewHTTP(nil, http.DefaultMaxIdleConnsPerHost, 0)
+var httpClient = sync.OnceValue(func() *http.Client { return s3client.NewHTTP(nil, http.DefaultMaxIdleConnsPerHost, 0) })
 
 func (k Keys) client(endpoint string) *s3client.Client {
-	return &s3client.Client{Endpoint: endpoint, Keys: s3client.Keys(k), HTTP: httpClient}
+	return &s3client.Client{Endpoint: endpoint, Keys: s3client.Keys(k), HTTP: httpClient()}
 }
 
 // Error is what a gateway rejected a call with.

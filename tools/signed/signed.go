@@ -8,6 +8,8 @@ package signed
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -50,6 +52,9 @@ func (c *Client) Open(ctx context.Context, call Call) (*http.Response, error) {
 		client.HTTP = c.HTTP
 	}
 	resp, err := client.Open(ctx, s3client.Call(call))
+	if _, rejected := errors.AsType[*tls.CertificateVerificationError](err); rejected {
+		return nil, fmt.Errorf("the certificate of %s is not trusted (%w): set AWS_CA_BUNDLE to its CA. On the server, `ashlar setup` prints that line, and --tls-name adds a name", c.Endpoint, err)
+	}
 	if Transient(err) {
 		err = fmt.Errorf("nothing responds at %s (%w): is the gateway running?", c.Endpoint, err)
 	}

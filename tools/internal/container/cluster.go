@@ -93,7 +93,7 @@ func (c *container) newPeerRecord(ctx context.Context) error {
 	}
 	copies := setup.Shape{Servers: clusterMembers, Disks: 1}.Small()
 	c.Record = &setup.Record{
-		Plan: setup.Plan{Cluster: "main", Large: copies, Small: copies}, Zone: "main", Patterns: c.Options.Disks, Listen: setup.DefaultListen,
+		Plan: setup.Plan{Cluster: "main", Large: copies, Small: copies}, Zone: "main", Patterns: c.Options.Disks, Listeners: setup.Listeners{Listen: setup.DefaultListen},
 		RootAccessKey: c.env.accessKey, Container: &setup.ContainerState{Cluster: true},
 	}
 	if err := ashlar.WriteFile(c.ConfigPath(setup.SecretFile), []byte(c.env.secret+"\n"), 0o600); err != nil {

@@ -160,7 +160,7 @@ func (c *container) agreeToRecover(ctx context.Context) error {
 	one := ashlar.Code{K: 1}
 	c.Record = &setup.Record{
 		Plan:  setup.Plan{Cluster: "main", Zone: "main", Servers: 1, Large: one, Small: one, DisksNeeded: 1},
-		First: true, Member: true, Name: c.Options.Name, Address: c.Options.Address, Zone: "main", Patterns: c.Options.Disks, Listen: setup.DefaultListen, Container: state,
+		First: true, Member: true, Name: c.Options.Name, Address: c.Options.Address, Zone: "main", Patterns: c.Options.Disks, Listeners: setup.Listeners{Listen: setup.DefaultListen}, Container: state,
 	}
 	c.Record.Members = []client.Member{c.Self()}
 	if err := c.CreateCA(keys); err != nil {

@@ -27,9 +27,8 @@ import (
 )
 
 const (
-	serversMax    = 1000
-	DefaultListen = ":9000"
-	joinTimeout   = 30 * time.Second
+	serversMax  = 1000
+	joinTimeout = 30 * time.Second
 )
 
 var (
@@ -70,8 +69,8 @@ func (r *Installer) newRecord() error {
 			return invalid("--%s %q: want up to 48 letters, digits, dots, dashes and underscores", flag, name)
 		}
 	}
-	r.Record = &Record{Name: o.Name, Patterns: o.Disks, Listen: cmp.Or(o.Listen, DefaultListen), Console: o.Console}
-	return r.chooseHTTPS()
+	r.Record = &Record{Name: o.Name, Patterns: o.Disks, Console: o.Console}
+	return r.chooseListeners()
 }
 
 // CheckUnused rejects a server that was configured by hand or has the state of a cluster.
@@ -236,6 +235,9 @@ func (r *Installer) agreeToJoin(ctx context.Context, checkDisks func() error) er
 		return err
 	}
 	rec.Member, rec.Zone, rec.Authority = preview.Member, cmp.Or(o.Zone, rec.Plan.Zone), t.Authority[:]
+	if rec.OwnCA() {
+		rec.TLSNames = appendNew(rec.TLSNames, rec.Plan.TLSNames)
+	}
 	if err := checkDisks(); err != nil {
 		return err
 	}
@@ -302,8 +304,8 @@ func (r *Installer) confirm() error {
 	if r.Options.Zone != "" && rec.Recovery == nil && rec.Plan.Servers > 1 {
 		r.Say("Zones         Use three of similar size, or one. With two, the cluster may not survive the loss of a server.")
 	}
-	if rec.TLSKeyFile != "" {
-		r.Say("HTTPS         at %s; the gateway gets read access to %s", rec.TLSListen, rec.TLSKeyFile)
+	if r.server {
+		r.proposeListeners(rec.Listeners)
 	}
 	r.proposeAccess()
 	if rec.Recovery != nil {

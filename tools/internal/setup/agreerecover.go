@@ -163,15 +163,8 @@ func (r *Installer) keepSaved(gateway *s3gw.Config) error {
 	if rec.MovedFrom = r.configuredAddress(""); o.Address == "" && rec.MovedFrom != "" && isOwnAddress(rec.MovedFrom) {
 		o.Address = rec.MovedFrom
 	}
-	rec.Listen, rec.Console = cmp.Or(o.Listen, gateway.Listen, rec.Listen), rec.Console && gateway.Console == ""
-	if rec.TLSListen != "" || gateway.TLSCertFile == "" || strings.HasPrefix(gateway.TLSKeyFile, "credential:") {
-		return nil
-	}
-	rec.TLSListen, rec.TLSCertFile, rec.TLSKeyFile = gateway.TLSListen, gateway.TLSCertFile, gateway.TLSKeyFile
-	if _, err := readCertificate(rec.TLSCertFile, rec.TLSKeyFile); err != nil {
-		return invalid("the certificate for HTTPS: %w: restore it, name another with --tls-cert-file and --tls-key-file, or remove these keys and tls-listen from %s", err, r.ConfigPath("gateway.toml"))
-	}
-	return nil
+	rec.Console = rec.Console && gateway.Console == ""
+	return r.keepListeners(gateway)
 }
 
 // ReadKeyring returns the keyring in a file, and its text.
@@ -317,7 +310,7 @@ func (r *Installer) checkRepeatedRecovery() error {
 		used = rec.Unwritten.Secrets.Keyring
 	}
 	switch {
-	case bytes.Equal(given, used), IsOlderKeyring(given, used): // the newer one was kept
+	case bytes.Equal(withOwnCA(given), withOwnCA(used)), IsOlderKeyring(given, used): // the newer one was kept
 		return nil
 	case rec.Recovery != nil:
 		return denied("the recovery began with another keyring. To use this one, first run `ashlar setup --start-over` on every server; it changes no disk")

@@ -1,7 +1,6 @@
 package setup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -13,7 +12,6 @@ import (
 	"syscall"
 
 	"ashlar/daemon"
-	"ashlar/s3gw"
 	"ashlar/tools/settings"
 )
 
@@ -81,8 +79,8 @@ func (r *Installer) moved(text string) string {
 	return at.ReplaceAllString(text, "${1}"+net.JoinHostPort(r.Record.Address, "${2}"))
 }
 
-// moveAddress needs no new certificates, because they name no address. The other servers learn
-// it from the quorum.
+// moveAddress needs no new certificates: internal ones name no address, and the gateway issues its own.
+// The other servers learn it from the quorum.
 func (r *Installer) moveAddress(ctx context.Context) error {
 	rec := r.Record
 	if rec.MovedFrom == "" {
@@ -109,63 +107,6 @@ func (r *Installer) stopServices(ctx context.Context) error {
 		if err := r.Stop(ctx, s.Name); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-// changeListeners applies --listen and the flags of HTTPS in a later run.
-func (r *Installer) changeListeners(ctx context.Context) error {
-	o, rec := r.Options, r.Record
-	if !Differs(o.Listen, rec.Listen) && !Differs(o.TLSListen, rec.TLSListen) && !Differs(o.TLSCertFile, rec.TLSCertFile) && !Differs(o.TLSKeyFile, rec.TLSKeyFile) {
-		return nil
-	}
-	path := r.ConfigPath("gateway.toml")
-	var cfg s3gw.Config
-	if _, err := settings.Read(path, &cfg); err != nil {
-		return invalid("%w", err)
-	}
-	keys := map[string]string{"listen": o.Listen}
-	if o.TLSListen+o.TLSCertFile+o.TLSKeyFile != "" {
-		r.Options.TLSListen, r.Options.TLSCertFile, r.Options.TLSKeyFile = cmp.Or(o.TLSListen, cfg.TLSListen), cmp.Or(o.TLSCertFile, cfg.TLSCertFile), cmp.Or(o.TLSKeyFile, cfg.TLSKeyFile)
-		if err := r.chooseHTTPS(); err != nil {
-			return err
-		}
-		keys["tls-listen"], keys["tls-cert-file"], keys["tls-key-file"] = rec.TLSListen, rec.TLSCertFile, rec.TLSKeyFile
-	}
-	rec.Listen = cmp.Or(o.Listen, cfg.Listen)
-	if err := checkListeners(map[string][2]string{"--listen": {cfg.Listen, rec.Listen}, "--tls-listen": {cfg.TLSListen, keys["tls-listen"]}}); err != nil {
-		return err
-	}
-	if keys["tls-listen"] != "" {
-		if err := r.askForAccess(r.accessCommands(GatewayService, rec.TLSCertFile, rec.TLSKeyFile)); err != nil {
-			return err
-		}
-		if err := errors.Join(r.LetGatewayRead(rec.TLSCertFile), r.LetGatewayRead(rec.TLSKeyFile)); err != nil {
-			return err
-		}
-	}
-	if err := r.editGateway(ctx, func(text []byte) []byte { return setKeys(text, keys) }); err != nil {
-		return err
-	}
-	return r.SaveRecord()
-}
-
-// checkListeners tries the gateway's new addresses, given after the present ones. Of a port that
-// the gateway has now, only the host can be tried.
-func checkListeners(byFlag map[string][2]string) error {
-	for flag, at := range byFlag {
-		if at[1] == "" || at[1] == at[0] {
-			continue
-		}
-		_, present, _ := net.SplitHostPort(at[0])
-		if host, port, err := net.SplitHostPort(at[1]); err == nil && port == present {
-			at[1] = net.JoinHostPort(host, "0")
-		}
-		ln, err := net.Listen("tcp", at[1])
-		if err != nil {
-			return invalid("%w: stop the program that uses the port, or pass another %s", err, flag)
-		}
-		defer ln.Close()
 	}
 	return nil
 }

@@ -11,10 +11,10 @@ import (
 	"ashlar/tools/settings"
 )
 
-// consoleAddress is open to other machines only with a certificate, because secrets are typed there.
-func (r *Installer) consoleAddress(certFile string) string {
+// consoleAddress is open to other machines only if HTTPS is, because secrets are typed there.
+func (r *Installer) consoleAddress(tlsListen string) string {
 	host := "127.0.0.1"
-	if certFile != "" {
+	if isOpen(tlsListen) {
 		host = ""
 	}
 	return net.JoinHostPort(host, strconv.Itoa(r.Ports.Console))
@@ -30,7 +30,7 @@ func (r *Installer) enableConsole(ctx context.Context) error {
 	if _, err := settings.Read(path, &cfg); err != nil || cfg.Console != "" {
 		return err
 	}
-	address := r.consoleAddress(cfg.TLSCertFile)
+	address := r.consoleAddress(cfg.TLSListen)
 	ln, err := net.Listen("tcp", address)
 	if err != nil {
 		return invalid("--console: %w: stop the program that uses the port, or set another in %s", err, path)

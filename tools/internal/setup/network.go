@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -86,42 +85,22 @@ func addressTowards(member string) string {
 // checkPorts listens where the services will, all at once, so that equal ports show too.
 func (r *Installer) checkPorts() error {
 	rec := r.Record
-	all := [][2]string{{r.at(r.Ports.Data), "--address"}, {r.at(r.Ports.Daemon), "--address"}, {rec.Listen, "--listen"}}
+	all := [][2]string{{r.at(r.Ports.Data), "--address"}, {r.at(r.Ports.Daemon), "--address"}, {rec.Listen, "--listen"}, {rec.TLSListen, "--tls-listen"}}
 	if rec.Member {
 		all = append(all, [2]string{r.at(r.Ports.Peer), "--address"}, [2]string{r.at(r.Ports.Placement), "--address"})
 	}
-	if rec.TLSListen != "" {
-		all = append(all, [2]string{rec.TLSListen, "--tls-listen"})
-	}
 	if rec.Console {
-		all = append(all, [2]string{r.consoleAddress(rec.TLSCertFile), "--listen, or omit --console"})
+		all = append(all, [2]string{r.consoleAddress(rec.TLSListen), "--listen, or omit --console"})
 	}
 	for _, one := range all {
+		if one[0] == "" {
+			continue
+		}
 		ln, err := net.Listen("tcp", one[0])
 		if err != nil {
 			return invalid("%w: stop the program that uses the port, or pass another %s", err, one[1])
 		}
 		defer ln.Close()
-	}
-	return nil
-}
-
-func (r *Installer) chooseHTTPS() (err error) {
-	o, rec := r.Options, r.Record
-	if o.TLSListen == "" && o.TLSCertFile == "" && o.TLSKeyFile == "" {
-		return nil
-	}
-	if !filepath.IsAbs(o.TLSCertFile) || !filepath.IsAbs(o.TLSKeyFile) {
-		return invalid("HTTPS needs --tls-cert-file and --tls-key-file, as absolute paths")
-	}
-	for _, path := range []string{o.TLSCertFile, o.TLSKeyFile} {
-		if err := r.CheckVisible(path); err != nil {
-			return invalid("%w", err)
-		}
-	}
-	rec.TLSListen, rec.TLSCertFile, rec.TLSKeyFile = cmp.Or(o.TLSListen, ":443"), o.TLSCertFile, o.TLSKeyFile
-	if _, err := readCertificate(o.TLSCertFile, o.TLSKeyFile); err != nil {
-		return invalid("--tls-cert-file and --tls-key-file: %w", err)
 	}
 	return nil
 }
@@ -139,11 +118,19 @@ func readCertificate(certFile, keyFile string) (*x509.Certificate, error) {
 	return pair.Leaf, err
 }
 
+// boundOr returns the host of a listener, or otherwise if it listens on all addresses.
+func boundOr(listen, otherwise string) string {
+	if bound, _, _ := net.SplitHostPort(listen); bound != "" && !net.ParseIP(bound).IsUnspecified() {
+		return bound
+	}
+	return otherwise
+}
+
 // Endpoint is the URL of a listener, with host in place of an unspecified address.
 func Endpoint(scheme, listen, host string) string {
-	bound, port, _ := net.SplitHostPort(listen)
-	if bound != "" && !net.ParseIP(bound).IsUnspecified() && scheme == "http" {
-		host = bound
+	_, port, _ := net.SplitHostPort(listen)
+	if scheme == "http" {
+		host = boundOr(listen, host)
 	}
 	address := net.JoinHostPort(host, port)
 	if scheme == "https" {

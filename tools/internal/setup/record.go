@@ -37,10 +37,9 @@ type Record struct {
 	// Unclaimed are the agreed disks, until they are claimed.
 	Unclaimed []Disk `json:"unclaimed,omitempty"`
 
-	Listen        string `json:"listen"`
-	TLSListen     string `json:"tls_listen,omitempty"`
-	TLSCertFile   string `json:"tls_cert_file,omitempty"`
-	TLSKeyFile    string `json:"tls_key_file,omitempty"`
+	Listeners
+	// ListenGiven: a flag has chosen Listen.
+	ListenGiven   bool   `json:"listen_given,omitempty"`
 	Console       bool   `json:"console,omitempty"`
 	RootAccessKey string `json:"root_access_key"`
 

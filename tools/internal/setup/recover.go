@@ -71,7 +71,7 @@ func (r *Installer) replaceSaved(ctx context.Context) error {
 	}
 	for s, own := range map[Service]map[string]string{
 		DaemonService:  {"zone": rec.Zone, "listen": r.at(r.Ports.Data), "listen-rpc": r.at(r.Ports.Daemon)},
-		GatewayService: {"listen": rec.Listen, "tls-listen": rec.TLSListen, "tls-cert-file": rec.TLSCertFile, "tls-key-file": rec.TLSKeyFile, "root-access-key": rec.RootAccessKey, "root-secret-file": r.ConfigPath(SecretFile), "keyring-file": r.ConfigPath(KeyringFile)},
+		GatewayService: {"root-access-key": rec.RootAccessKey, "root-secret-file": r.ConfigPath(SecretFile), "keyring-file": r.ConfigPath(KeyringFile)},
 	} {
 		if !Exists(r.ConfigPath(s.Name + ".toml")) {
 			continue
@@ -81,6 +81,8 @@ func (r *Installer) replaceSaved(ctx context.Context) error {
 			text = setKeys(tlsOff.ReplaceAll(text, nil), own)
 			if s == DaemonService {
 				text = SetValue(setKey(text, "name", rec.Name), "disks", quoteAll(r.configuredDisks(linkDir)))
+			} else {
+				text = rec.Listeners.edit(text)
 			}
 			return SetValue(text, "placement", quoteAll(r.MemberAddresses()))
 		})

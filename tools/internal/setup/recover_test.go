@@ -23,9 +23,10 @@ import (
 	"ashlar/placement/wire"
 	"ashlar/s3gw"
 	"ashlar/s3gw/keyring"
+	"ashlar/s3gw/s3client"
+	"ashlar/s3gw/trust"
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/settings"
-	"ashlar/tools/signed"
 )
 
 func check(t *testing.T, err error) {
@@ -84,18 +85,24 @@ func (s *server) loseSystemDisk(t *testing.T) (saved string) {
 
 func (s *server) s3(t *testing.T, res *Result, method, path string) {
 	t.Helper()
-	c := &signed.Client{Endpoint: res.Endpoint, Keys: signed.Keys{AccessKey: res.AccessKey, SecretKey: res.SecretKey, Region: "us-east-1"}}
-	call := signed.Call{Method: method}
+	roots, err := trust.TLS(res.CAFile)
+	check(t, err)
+	c := &s3client.Client{Endpoint: res.Endpoint, Keys: s3client.Keys{AccessKey: res.AccessKey, SecretKey: res.SecretKey, Region: "us-east-1"}, HTTP: s3client.NewHTTP(roots, 1, 0)}
+	defer c.HTTP.CloseIdleConnections()
+	call := s3client.Call{Method: method}
 	call.Bucket, call.Key, _ = strings.Cut(path, "/")
 	if method == http.MethodPut && call.Key != "" {
 		call.Body = []byte(path)
 	}
 	check(t, Await(t.Context(), time.Minute, path, func() error {
-		resp, err := c.Send(t.Context(), call)
+		resp, err := c.Open(t.Context(), call)
 		if err != nil {
 			return err
 		}
 		defer resp.Body.Close()
+		if resp.StatusCode != http.StatusOK {
+			return s3client.ErrorOf(resp)
+		}
 		body, err := io.ReadAll(resp.Body)
 		if method == http.MethodGet && string(body) != path {
 			t.Errorf("%s: %q, %v", path, body, err)
@@ -268,7 +275,7 @@ func TestRecoverAllServers(t *testing.T) {
 	go func() {
 		var err error
 		res, err = Run(ctx, &a.Machine, Options{
-			Recover: true, Keyring: filepath.Join(saved, KeyringFile), Servers: 2, Address: a.address, Listen: a.address + ":27900",
+			Recover: true, Keyring: filepath.Join(saved, KeyringFile), Servers: 2, Address: a.address, Listen: a.address + ":27900", TLSListen: a.address + ":27943",
 			Disks: a.files, Confirm: func() error { return nil },
 		}, printed)
 		ended <- err

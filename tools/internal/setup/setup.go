@@ -45,6 +45,10 @@ type Options struct {
 	Directory drives.DirectoryOptions
 
 	Listen, TLSListen, TLSCertFile, TLSKeyFile string
+	// TLSNames are added to those that the cluster's own CA certifies.
+	TLSNames []string
+	// HTTPS moves a server from HTTP to HTTPS.
+	HTTPS bool
 	// Console turns the console on, also in a later run.
 	Console bool
 	// Alerts are changes to the settings of the cluster's alerts, also in a later run.
@@ -67,6 +71,11 @@ type Result struct {
 	AccessKey string `json:"access_key"`
 	SecretKey string `json:"secret_key"`
 	Keyring   string `json:"keyring_file"`
+	// CAFile has CACertificate, and TrustCommand stores it on another machine. They are empty unless
+	// the endpoint uses the cluster's own CA.
+	CAFile        string `json:"ca_file,omitempty"`
+	CACertificate string `json:"ca_certificate,omitempty"`
+	TrustCommand  string `json:"trust_command,omitempty"`
 	// Token lets TokenServers further servers join. It is empty on a server that cannot invite.
 	Token        string `json:"join_token,omitempty"`
 	TokenServers int    `json:"join_servers,omitempty"`
@@ -96,6 +105,8 @@ type Installer struct {
 	Out     io.Writer
 	Record  *Record
 	result  Result
+	// server is false in a container.
+	server bool
 	// joined: this run completes the setup.
 	joined bool
 	// proposedAccess are the changes of permissions that this run has shown.
@@ -107,7 +118,7 @@ type Installer struct {
 // Run sets the machine up and reports its progress to out. Errors of kind Invalid are the
 // caller's, those of kind Denied protect what exists.
 func Run(ctx context.Context, m *Machine, opt Options, out io.Writer) (*Result, error) {
-	r := &Installer{Machine: m, Options: opt, Out: out}
+	r := &Installer{Machine: m, Options: opt, Out: out, server: true}
 	unlock, err := LockDir(m.ConfigDir)
 	if err != nil {
 		return nil, err
@@ -127,7 +138,7 @@ func Run(ctx context.Context, m *Machine, opt Options, out io.Writer) (*Result, 
 	}
 	r.result.Changed, r.joined = !r.Record.Done, !r.Record.Done
 	err = InTurn(ctx, r.replaceSaved, r.grantAccess, r.WriteFiles, r.moveAddress, r.StartMember, r.recoverData, r.ClaimDisks,
-		r.changeListeners, r.enableConsole, r.StartServices, r.setAlerts, r.summarize)
+		r.changeListeners, r.prepareOwnCA, r.enableConsole, r.StartServices, r.setAlerts, r.summarize)
 	if err != nil {
 		return nil, fmt.Errorf("%w\nCorrect this and run `%s` again: it continues where it stopped", err, r.commandLine())
 	}

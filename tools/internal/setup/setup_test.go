@@ -23,6 +23,7 @@ import (
 	"ashlar/placement"
 	"ashlar/placement/health"
 	"ashlar/s3gw"
+	"ashlar/s3gw/httpsca"
 	"ashlar/s3gw/store"
 	"ashlar/tools/settings"
 )
@@ -152,7 +153,7 @@ func (s *server) run(t *testing.T, o Options) (*Result, error) {
 	if !o.Recover {
 		o.Name = s.name
 	}
-	o.Address, o.Listen = s.address, s.address+":27900"
+	o.Address, o.Listen, o.TLSListen = s.address, s.address+":27900", cmp.Or(o.TLSListen, s.address+":27943")
 	if o.Disks == nil {
 		o.Disks = []string{filepath.Join(filepath.Dir(s.files[0]), "*.disk")}
 	}
@@ -202,6 +203,9 @@ func TestThreeServers(t *testing.T) {
 		second = cmp.Or(second, s)
 		if last, err = s.run(t, join); err != nil {
 			t.Fatal(err)
+		}
+		if httpsca.ID(last.CACertificate) != httpsca.ID(res.CACertificate) || last.CACertificate == "" {
+			t.Errorf("%s has another CA than the first server", name)
 		}
 		if got, _ := os.ReadFile(s.ConfigPath(KeyringFile)); len(got) == 0 || !bytes.Equal(got, keyring) || last.SecretKey != res.SecretKey {
 			t.Errorf("%s has other keys than the first server", name)

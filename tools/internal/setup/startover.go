@@ -145,7 +145,7 @@ func (r *Installer) remove(ctx context.Context, disks []diskmgr.Found) error {
 		}
 		return ashlar.RenameFile(r.ConfigPath(name), filepath.Join(kept, name))
 	}
-	for _, name := range []string{"placement.toml", "daemon.toml", "gateway.toml", KeyringFile, SecretFile, OperatorDir} {
+	for _, name := range []string{"placement.toml", "daemon.toml", "gateway.toml", KeyringFile, SecretFile, caFile, OperatorDir} {
 		if err := keep(name); err != nil {
 			return err
 		}

@@ -39,6 +39,9 @@ func (r *Installer) summarize(ctx context.Context) (err error) {
 		names := slices.DeleteFunc(slices.Clone(cert.DNSNames), func(name string) bool { return strings.HasPrefix(name, "*") })
 		certified = append(names, certified)[0]
 		res.Endpoint = Endpoint("https", gateway.TLSListen, certified)
+	} else if listenersOf(&gateway).OwnCA() {
+		certified = append(slices.Clone(gateway.TLSNames), boundOr(gateway.TLSListen, certified))[0]
+		res.Endpoint = Endpoint("https", gateway.TLSListen, certified)
 	}
 	res.Console, res.tunnel = r.consoleURL(&gateway, certified)
 	res.SecretKey, _ = textfile.Secret(gateway.RootSecretFile) // it may be a credential of the service by now
@@ -48,6 +51,15 @@ func (r *Installer) summarize(ctx context.Context) (err error) {
 	m, err := r.ClusterMap(ctx)
 	if err != nil {
 		return err
+	}
+	if listenersOf(&gateway).OwnCA() {
+		if err := r.publishOwnCA(&gateway, m); err != nil {
+			return err
+		}
+		res.TrustCommand = trustCommand(res.CACertificate)
+	}
+	if isOpen(gateway.Listen) {
+		r.note("Other machines can use unencrypted HTTP at %s. `ashlar setup --https` leaves them only HTTPS.", gateway.Listen)
 	}
 	res.Formed = res.status.Formed
 	missing := r.expectedHosts() - len(m.Hosts)
@@ -101,13 +113,22 @@ func (res *Result) Render(w io.Writer) error {
 			fmt.Fprintf(&b, "Now it survives the loss of any %s or of any %s.\n", disks, ui.Count(st.Reads.Hosts, "server"))
 		}
 	}
-	fmt.Fprintf(&b, "\nThe endpoint and the root key, for aws-cli and other clients:\n\n  export AWS_ENDPOINT_URL=%s AWS_DEFAULT_REGION=us-east-1 AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s\n\n",
-		ui.ShellWord(res.Endpoint), ui.ShellWord(res.AccessKey), ui.ShellWord(res.SecretKey))
+	bundle := ""
+	if res.CAFile != "" {
+		bundle = " AWS_CA_BUNDLE=" + ui.ShellWord(res.CAFile)
+	}
+	fmt.Fprintf(&b, "\nThe endpoint and the root key, for aws-cli and other clients:\n\n  export AWS_ENDPOINT_URL=%s%s AWS_DEFAULT_REGION=us-east-1 AWS_ACCESS_KEY_ID=%s AWS_SECRET_ACCESS_KEY=%s\n\n",
+		ui.ShellWord(res.Endpoint), bundle, ui.ShellWord(res.AccessKey), ui.ShellWord(res.SecretKey))
+	if res.TrustCommand != "" {
+		fmt.Fprintf(&b, "On another machine, paste this line after that one. It has the CA's certificate, and no secret:\n\n  %s\n\n", res.TrustCommand)
+	}
 	switch {
 	case res.Console == "":
 		fmt.Fprintln(&b, "`ashlar setup --console` turns on the web console.")
 	case res.tunnel != "":
 		fmt.Fprintf(&b, "The console is at %s. From another machine, first run: %s\n", res.Console, res.tunnel)
+	case res.CAFile != "":
+		fmt.Fprintf(&b, "The console is at %s. First import the CA's certificate into the browser.\n", res.Console)
 	default:
 		fmt.Fprintf(&b, "The console is at %s\n", res.Console)
 	}

@@ -74,6 +74,8 @@ type Plan struct {
 	Formed bool `json:"formed,omitempty"`
 	// GatewayKeys were added to the inviting server's gateway.toml by hand.
 	GatewayKeys []string `json:"gateway_keys,omitempty"`
+	// TLSNames are those of the inviting server's gateway.
+	TLSNames []string `json:"tls_names,omitempty"`
 	// Keys identify those of the keyring.
 	Keys []keyring.Key `json:"keys,omitempty"`
 	// Recovering: the quorum is new, and the cluster is recovered from the disks of Servers.
@@ -102,7 +104,7 @@ func (r *Installer) invite(p Plan, gateway s3gw.Config, servers int) (string, er
 	if err != nil {
 		return "", err
 	}
-	p.GatewayKeys, p.Keys = r.addedGatewayKeys(), ring.Keys()
+	p.GatewayKeys, p.Keys, p.TLSNames = r.addedGatewayKeys(), ring.Keys(), gateway.TLSNames
 	t := token{pki.NewToken(ca.Certificate(), ""), r.Self().RPC}
 	invitation := pki.Invitation{Until: now.Add(tokenLife), Servers: servers, Members: p.Members}
 	plain, err := json.Marshal(keys)
@@ -120,7 +122,7 @@ func (r *Installer) addedGatewayKeys() []string {
 	if text, err := os.ReadFile(r.ConfigPath("gateway.toml")); err != nil || toml.Unmarshal(text, &all) != nil {
 		return nil
 	}
-	for _, key := range strings.Fields("name listen tls-listen tls-cert-file tls-key-file tls-dir placement root-access-key root-secret-file keyring-file console console-mode console-s3-url metrics-listen") {
+	for _, key := range strings.Fields("name listen tls-listen tls-cert-file tls-key-file tls-own-ca tls-names tls-dir placement root-access-key root-secret-file keyring-file console console-mode console-s3-url metrics-listen") {
 		delete(all, key)
 	}
 	return slices.Sorted(maps.Keys(all))

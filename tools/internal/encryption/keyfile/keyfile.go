@@ -40,6 +40,15 @@ func Edit(name string, change func([]byte) ([]byte, error)) error {
 		return err
 	}
 	defer fileaccess.Unlock(dir)
+	return EditLocked(name, change)
+}
+
+// EditLocked is Edit for a caller that has locked the directory.
+func EditLocked(name string, change func([]byte) ([]byte, error)) error {
+	path, err := filepath.EvalSymlinks(name)
+	if err != nil {
+		return err
+	}
 	info, err := os.Stat(path)
 	if err != nil {
 		return err
@@ -54,7 +63,7 @@ func Edit(name string, change func([]byte) ([]byte, error)) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	left, _ := filepath.Glob(filepath.Join(dir.Name(), ".new-"+filepath.Base(path)+"-*"))
+	left, _ := filepath.Glob(filepath.Join(filepath.Dir(path), ".new-"+filepath.Base(path)+"-*"))
 	for _, name := range left { // of a crash, with keys that may have been removed since
 		os.Remove(name)
 	}
