@@ -46,6 +46,14 @@ func TestNewBucketsEncrypt(t *testing.T) {
 	}
 }
 
+// A keyring can lose its last key while the gateway runs, if no object needs that key yet.
+func TestDemandedEncryptionDoesNotLapseWithItsKey(t *testing.T) {
+	t.Parallel()
+	g := startReal(t, "bucket", func(o *Options) { o.DefaultEncryption = "AES256" })
+	g.do(t, testCall{method: "PUT", target: "/bucket/k", body: "x"}).want(t, 400, "KMS.NotFoundException")
+	g.do(t, testCall{method: "GET", target: "/bucket/k"}).want(t, 404, "NoSuchKey")
+}
+
 func byDefault(algorithm, key string) string {
 	if key != "" {
 		key = "<KMSMasterKeyID>" + key + "</KMSMasterKeyID>"

@@ -71,7 +71,7 @@ func (c *call) checkKeyRegion(keyID string) error {
 // newBucketEncryption is the default of a bucket of which nobody said another one; nil is
 // none.
 func (s *Server) newBucketEncryption() *store.Encryption {
-	if s.plainBuckets || !store.Seals(s.keys, store.SSES3) {
+	if s.defaultEncryption == EncryptNothing || s.defaultEncryption == "" && !store.Seals(s.keys, store.SSES3) {
 		return nil
 	}
 	return &store.Encryption{Mode: store.SSES3, Implied: true}

@@ -205,8 +205,8 @@ type Options struct {
 	Keys store.Keys
 	// Keyring, if set, is the keyring among Keys. Run has it follow its file and the other gateways.
 	Keyring *ring.Live
-	// DefaultEncryption is that of new buckets: AES256 (SSE-S3) if empty, as on AWS, where
-	// Keys has a key for it. EncryptNothing has none.
+	// DefaultEncryption is that of new buckets: AES256 (SSE-S3) or EncryptNothing. Empty is
+	// AES256 while Keys has a key for it.
 	DefaultEncryption string
 	// CORSOrigins may send any request to a bucket that has no CORS rules.
 	CORSOrigins []string
@@ -298,10 +298,10 @@ type Server struct {
 	outages rate.Sometimes
 	limits  Limits
 	refused bodyBounds
-	// keys may be nil. With plainBuckets, new buckets encrypt nothing by themselves.
-	keys         store.Keys
-	plainBuckets bool
-	keyring      *ring.Live // nil: nothing compares the keys with the cluster's
+	// keys may be nil. defaultEncryption is that of Options.
+	keys              store.Keys
+	defaultEncryption string
+	keyring           *ring.Live // nil: nothing compares the keys with the cluster's
 	// userRates and bucketRates are nil without bounds.
 	userRates, bucketRates *ratelimit.Limiter
 	routes                 routeTable
@@ -381,7 +381,7 @@ func New(o Options) *Server {
 		backend: o.Backend, now: o.Clock, region: o.Region, anyRegion: o.AnyRegion,
 		defaultCORS: allowOrigins(o.CORSOrigins), hostID: o.HostID, plainKeys: o.PlainKeys, proxies: o.TrustedProxies, log: o.Log, limits: o.Limits, refused: refusedBounds, routes: newRouteTable(routes), idSeed: rand.Uint64(),
 		accounts: accounts, ownership: o.ObjectOwnership, rgw: o.Answers == AnswersRGW, minio: o.Answers == AnswersMinIO,
-		targets: o.Targets, operator: o.Operator, maps: o.Maps, ready: o.Ready, awaitBuckets: o.AwaitBuckets, keys: o.Keys, keyring: o.Keyring, plainBuckets: o.DefaultEncryption == EncryptNothing,
+		targets: o.Targets, operator: o.Operator, maps: o.Maps, ready: o.Ready, awaitBuckets: o.AwaitBuckets, keys: o.Keys, keyring: o.Keyring, defaultEncryption: o.DefaultEncryption,
 	}
 	users, ok := o.Credentials.(*directory.Directory)
 	if ok {

@@ -14,7 +14,24 @@ import (
 
 func certCommand() *cobra.Command {
 	return group("cert", "Create, renew and revoke the certificates for internal TLS",
-		certInitCommand(), certTokenCommand(), certJoinCommand(), certRenewCommand(), certRevokeCommand())
+		certInitCommand(), certTokenCommand(), certJoinCommand(), certRenewCommand(), certRevokeCommand(), certHTTPSCACommand())
+}
+
+func certHTTPSCACommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "https-ca [NAME...]",
+		Short: "Print the certificate that S3 clients trust, for a gateway with tls-own-ca",
+		Long: `Print the certificate that S3 clients trust, for a gateway with tls-own-ca.
+
+It has no secret. It is valid for all gateways at private IP addresses, for this gateway's names, and
+for each NAME, which is a DNS name or a public address. After ashlar setup, use the file that it names.`,
+		Example: "  ashlar cert https-ca > /etc/ashlar/https-ca.pem",
+	}
+	config := cmd.Flags().String("config", connect.GatewayFile, "configuration of the gateway")
+	cmd.RunE = func(_ *cobra.Command, names []string) error {
+		return certs.HTTPSCA(cmd.OutOrStdout(), cmd.ErrOrStderr(), *config, names)
+	}
+	return cmd
 }
 
 func certInitCommand() *cobra.Command {

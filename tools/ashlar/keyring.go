@@ -192,6 +192,9 @@ to the other gateways.`,
 			add := func(text []byte) ([]byte, error) { return keyring.Append(text, kind, name) }
 			if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
 				text, err := add(nil)
+				if err == nil && !kms {
+					text, err = keyring.WithHTTPSSecret(text)
+				}
 				if err == nil {
 					err = keyfile.Create(path, text)
 				}

@@ -1,12 +1,16 @@
 package main
 
 import (
+	"crypto/x509"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	"ashlar/placement/wire"
 	"ashlar/tools/internal/cli/exit"
 )
 
@@ -55,6 +59,36 @@ func TestNoServiceIsOpenByOmission(t *testing.T) {
 				t.Errorf("%s with %q: exit code %d, want %d and %s:\n%s", command, c.more, code, wantCode, want, out)
 			}
 		}
+	}
+}
+
+func TestHTTPSCAOutlivesTheFirstKey(t *testing.T) {
+	dir := t.TempDir()
+	config, ring := filepath.Join(dir, "gateway.toml"), filepath.Join(dir, "keyring")
+	writeConfig(t, config, "tls-listen='192.0.2.1:9443'\ntls-own-ca=true\nkeyring-file='DIR/keyring'")
+	first := "sse-s3 first " + strings.Repeat("A", 43) + "=\n"
+	writeConfig(t, ring, first)
+	certificate := func() *x509.Certificate {
+		t.Helper()
+		out, code := ashlarRun(t, "cert", "https-ca", "--config", config, "s3.example.org")
+		all, err := wire.ParseCertificates([]byte(out))
+		if code != 0 || err != nil {
+			t.Fatalf("exit code %d, %v: %s", code, err, out)
+		}
+		return all[0]
+	}
+	before := certificate()
+	if !slices.Contains(before.PermittedDNSDomains, "s3.example.org") || !strings.Contains(fmt.Sprint(before.PermittedIPRanges), "192.0.2.1/32") {
+		t.Errorf("it is for %v and %v", before.PermittedDNSDomains, before.PermittedIPRanges)
+	}
+	ashlarRun(t, "keyring", "add", "--keyring", ring)
+	text, err := os.ReadFile(ring)
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeConfig(t, ring, strings.Replace(string(text), first, "", 1))
+	if !certificate().Equal(before) {
+		t.Error("the rotation has replaced the CA")
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -41,6 +42,7 @@ func gatewayCommand() *cobra.Command {
 	return serviceCommand("gateway", "Run an S3 gateway", func(ctx context.Context, cfg s3gw.Config, log *slog.Logger) error {
 		prometheus.MustRegister(metrics.Build("gateway", version), metrics.SIMDInUse().Collector())
 		cfg.Version, cfg.NewReader, cfg.NewWriter = version, daemon.NewReader, daemon.NewWriter
+		cfg.DefaultEncryption = cmp.Or(cfg.DefaultEncryption, string(store.SSES3)) // also if the keyring loses its key later
 		if container.Inside() {
 			cfg.ProvisionProblem, cfg.CopyKeyring = container.ProvisionStatus, container.CopyKeyring
 			cfg.KeyringCopyProblem = container.KeyringProblem

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"strings"
 )
@@ -23,6 +24,7 @@ func (c *cluster) exampleSteps() []step {
 		{"gateways start", func(context.Context) error { return c.exampleGateways() }},
 		{"ashlar status says HEALTHY, and what the cluster survives", func(ctx context.Context) error { return c.exampleStatus(ctx, "any 2 disks, any 1 host, or any 1 zone") }},
 		{"objects are stored and read", func(context.Context) error { return c.store(c.servers[0].s3()) }},
+		{"only S3 answers without a certificate", func(context.Context) error { return c.strangers() }},
 		{"a user is limited to one bucket", func(context.Context) error { return c.exampleUser() }},
 		{"a disk dies and is replaced, and the objects are read", c.replace},
 	}
@@ -76,7 +78,14 @@ func (c *cluster) exampleGateways() error {
 		}
 	}
 	c.secret = first["/etc/ashlar/root.secret"]
-	return nil
+	for _, s := range c.servers {
+		s.endpoint = "https://" + s.ip + ":9443"
+	}
+	ca, err := c.servers[0].sh("ashlar cert https-ca")
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(c.certificate(), []byte(ca), 0o644)
 }
 
 func (c *cluster) exampleStatus(ctx context.Context, survives string) error {

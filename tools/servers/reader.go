@@ -35,7 +35,8 @@ func (c *cluster) answers(s *server, service string) map[string]string {
 		return map[string]string{"name": `"` + zone + `1"`, "zone": `"` + zone + `"`, "rack": `"` + zone + `-r1"`,
 			"disks": `["/dev/loop*"]`, "metrics": here + `:7203"`}
 	default:
-		return map[string]string{"name": `"g` + number + `"`, "metrics-listen": here + `:9100"`, "trusted-proxies": `["` + c.servers[0].ip + `"]`}
+		return map[string]string{"name": `"g` + number + `"`, "listen": here + `:9000"`, // for the balancer
+			"metrics-listen": here + `:9100"`, "trusted-proxies": `["` + c.servers[0].ip + `"]`}
 	}
 }
 

@@ -1,4 +1,5 @@
-// Package certs creates, obtains and renews the certificates of this server for internal TLS.
+// Package certs creates, obtains and renews the certificates of this server for internal TLS, and
+// prints that of the CA for HTTPS.
 //
 // It finds a service's name and directory in its configuration file, and gives the files to the
 // service's user. Package pki signs them and defines the tokens. The cert commands call this
