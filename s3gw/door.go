@@ -13,7 +13,7 @@ import (
 	"ashlar/internal/lateaddr"
 	"ashlar/s3gw/httpsca"
 	"ashlar/s3gw/internal/https/certfile"
-	"ashlar/s3gw/keyring"
+	ring "ashlar/s3gw/keyring"
 	"ashlar/systemd/notify"
 )
 
@@ -49,11 +49,11 @@ func (c *Config) secure(ln net.Listener, log *slog.Logger) (Door, error) {
 }
 
 func (c *Config) ownCA() (*httpsca.CA, error) {
-	ring, err := keyring.Read(c.KeyringFile)
+	keys, err := ring.Read(c.KeyringFile)
 	if err != nil {
 		return nil, err
 	}
-	secret, err := ring.HTTPSSecret()
+	secret, err := keys.HTTPSSecret()
 	if err != nil {
 		return nil, err
 	}
