@@ -76,11 +76,13 @@ daemonConfig: ""
 trustedProxies: []
 
 tls:
-  # A Secret of the type kubernetes.io/tls. The pods then serve HTTPS themselves, also for the console.
+  # A Secret of the type kubernetes.io/tls. The pods then serve HTTPS instead of HTTP, also for the console.
   secretName: ""
 
 service:
   type: ClusterIP
+  # Whether S3 is served over plain HTTP too. Default: only without tls.secretName.
+  # http: true
   port: 9000
   httpsPort: 9443
   # For the types NodePort and LoadBalancer. 0 lets Kubernetes choose.

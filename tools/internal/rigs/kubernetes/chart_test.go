@@ -119,22 +119,38 @@ func TestToolsThatOnlyRenderCannotChangeTheClaim(t *testing.T) {
 	}
 }
 
+func TestCertificateEndsPlainHTTP(t *testing.T) {
+	needHelm(t)
+	const ingress = ",ingress.enabled=true,ingress.hosts={a}"
+	for set, plain := range map[string]bool{
+		"replicas=3" + ingress: true, "tls.secretName=a,service.http=true" + ingress: true, "tls.secretName=a": false, "tls.secretName=a,service.http=false" + ingress: false,
+	} {
+		text := render(t, "--set=auth.existingSecret=a,networkPolicy.enabled=true", "--set", set)
+		offered := regexp.MustCompile(`name: http\b|[pP]ort: 9000`).MatchString(text)
+		if onLoopback := strings.Contains(text, "127.0.0.1:9000"); offered != plain || onLoopback == plain {
+			t.Errorf("%s: HTTP is offered: %v, and the pod keeps it on loopback: %v", set, offered, onLoopback)
+		}
+	}
+}
+
 func TestBadValuesAreRejected(t *testing.T) {
 	needHelm(t)
 	for set, want := range map[string]string{
-		"replicas=2":                                             "use 1, or 3 and more",
-		"alerts.mailTo={a@example.org}":                          "alerts.mailServer",
-		"replicas=101":                                           "replicas",
-		"persistance.size=1Gi":                                   "persistance",
-		"persistence.size=10GB":                                  "size",
-		"auth.existingSecret=":                                   "no default secrets",
-		"auth.secretKey=long-enough":                             "not both",
-		"ingress.enabled=true":                                   "ingress.hosts",
-		"fullnameOverride=my.store":                              "cannot name pods",
-		"provision.buckets.photos.versoning=true":                "versoning",
-		"persistence.existingClaim=mine":                         "needs replicas: 1",
-		"service.nodePort=30900":                                 "service.type",
-		"console.ingress.enabled=true,console.ingress.hosts={a}": "trustedProxies",
+		"replicas=2":                                              "use 1, or 3 and more",
+		"alerts.mailTo={a@example.org}":                           "alerts.mailServer",
+		"replicas=101":                                            "replicas",
+		"persistance.size=1Gi":                                    "persistance",
+		"persistence.size=10GB":                                   "size",
+		"auth.existingSecret=":                                    "no default secrets",
+		"auth.secretKey=long-enough":                              "not both",
+		"ingress.enabled=true":                                    "ingress.hosts",
+		"fullnameOverride=my.store":                               "cannot name pods",
+		"provision.buckets.photos.versoning=true":                 "versoning",
+		"persistence.existingClaim=mine":                          "needs replicas: 1",
+		"service.http=false":                                      "needs tls.secretName",
+		"tls.secretName=a,ingress.enabled=true,ingress.hosts={a}": "set service.http",
+		"service.nodePort=30900":                                  "service.type",
+		"console.ingress.enabled=true,console.ingress.hosts={a}":  "trustedProxies",
 	} {
 		_, err := try("", "helm", "template", chart, "--set=auth.existingSecret=a", "--set", set)
 		if _, said, _ := strings.Cut(fmt.Sprint(err), "\n"); !strings.Contains(said, want) {

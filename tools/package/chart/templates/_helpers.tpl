@@ -30,6 +30,11 @@ The alias is then always appended, because the release's name may contain two of
 {{- if and .Values.console.enabled (or .Values.tls.secretName .Values.trustedProxies) }}true{{ end -}}
 {{- end }}
 
+{{/* Not empty if S3 is served over plain HTTP outside the pod. */}}
+{{- define "ashlar.http" -}}
+{{- if or .Values.service.http (not .Values.tls.secretName) }}true{{ end -}}
+{{- end }}
+
 {{- define "ashlar.selector" -}}
 app.kubernetes.io/name: {{ .Chart.Name | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
@@ -132,6 +137,9 @@ resources:
 
 {{/* The user's lines come last, because they may open a table. */}}
 {{- define "ashlar.gatewayConfig" -}}
+{{- if not (include "ashlar.http" .) }}
+listen = "127.0.0.1:9000"
+{{- end }}
 {{- if .Values.tls.secretName }}
 tls-listen = ":9443"
 tls-cert-file = "/tls/tls.crt"

@@ -34,6 +34,15 @@
     {{- fail "service.loadBalancerSourceRanges needs service.type LoadBalancer" }}
   {{- end }}
 {{- end }}
+{{- if not (include "ashlar.http" .) }}
+  {{- if and .Values.ingress.enabled (not (hasKey .Values.service "http")) }}
+    {{- fail "with tls.secretName and an Ingress, set service.http: false if your controller is set up for an HTTPS backend, and otherwise true" }}
+  {{- else if or .Values.service.nodePort (regexMatch "(?m)^\\s*listen\\s*=" (.Values.gatewayConfig | default "")) }}
+    {{- fail "with tls.secretName, service.nodePort and listen in gatewayConfig need service.http: true" }}
+  {{- end }}
+{{- else if eq (toString .Values.service.http) "false" }}
+  {{- fail "service.http: false needs tls.secretName" }}
+{{- end }}
 {{- if and (.Values.networkPolicy).from (ne (toString (.Values.networkPolicy).allowExternal) "false") }}
   {{- fail "networkPolicy.from restricts nothing unless networkPolicy.allowExternal is false" }}
 {{- end }}

@@ -26,7 +26,7 @@ spec:
               service:
                 name: {{ print (include "ashlar.name" $) $suffix | quote }}
                 port:
-                  name: {{ empty $suffix | ternary "http" "console" }}
+                  name: {{ empty $suffix | ternary (empty (include "ashlar.http" $) | ternary "https" "http") "console" }}
     {{- else }}
     {{- fail (printf "%singress.hosts: name at least one host" (empty $suffix | ternary "" "console.")) }}
     {{- end }}

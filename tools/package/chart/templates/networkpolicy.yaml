@@ -13,7 +13,9 @@ spec:
         - podSelector:
             matchLabels: {{- include "ashlar.selector" $ | nindent 14 }}
     - ports:
+        {{- if include "ashlar.http" $ }}
         - port: 9000
+        {{- end }}
         {{- if $.Values.tls.secretName }}
         - port: 9443
         {{- end }}

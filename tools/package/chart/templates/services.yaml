@@ -12,7 +12,9 @@ spec:
   {{- end }}
   selector: {{- include "ashlar.selector" . | nindent 4 }}
   ports:
+    {{- if include "ashlar.http" . }}
     - {name: http, port: {{ .Values.service.port }}, targetPort: http{{ with .Values.service.nodePort }}, nodePort: {{ . }}{{ end }}}
+    {{- end }}
     {{- if .Values.tls.secretName }}
     - {name: https, port: {{ .Values.service.httpsPort }}, targetPort: https{{ with .Values.service.httpsNodePort }}, nodePort: {{ . }}{{ end }}}
     {{- end }}

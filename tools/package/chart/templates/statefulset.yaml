@@ -121,7 +121,9 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
+            {{- if include "ashlar.http" . }}
             - {name: http, containerPort: 9000}
+            {{- end }}
             - {name: probes, containerPort: 7300}
             {{- if .Values.tls.secretName }}
             - {name: https, containerPort: 9443}

@@ -17,7 +17,7 @@ gatewayConfig: |
 daemonConfig: spin-down = true
 trustedProxies: [10.0.0.0/24, "fd00::/64"]
 tls: {secretName: tls}
-service: {type: LoadBalancer, port: 80, httpsPort: 443, annotations: {a: "true"}, nodePort: 30900, httpsNodePort: 30943, loadBalancerSourceRanges: [192.0.2.0/24]}
+service: {type: LoadBalancer, http: true, port: 80, httpsPort: 443, annotations: {a: "true"}, nodePort: 30900, httpsNodePort: 30943, loadBalancerSourceRanges: [192.0.2.0/24]}
 ingress:
   enabled: true
   className: haproxy

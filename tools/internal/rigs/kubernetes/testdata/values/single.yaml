@@ -5,6 +5,7 @@ provision:
   buckets:
     photos: {quota: {objects: 10000000}}
 tls: {secretName: tls}
+service: {http: true}
 console: {enabled: true}
 metrics: {enabled: true}
 resources: {limits: {memory: 1Gi}}
