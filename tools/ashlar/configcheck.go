@@ -30,13 +30,13 @@ Without FILE, placement.toml, daemon.toml and gateway.toml in /etc/ashlar are ch
 exist. Exit code 2 means that a service would reject one of them, or that a value cannot work,
 such as a wildcard in domains. A service still starts with such a value, and logs a warning.`,
 		RunE: func(cmd *cobra.Command, files []string) error {
+			var errs []error
 			if len(files) == 0 {
-				files = settings.Existing(dir)
+				files, errs = settings.Existing(dir), append(errs, checkContainer(cmd))
 			}
-			if len(files) == 0 {
+			if len(files) == 0 && errors.Join(errs...) == nil {
 				return exit.Errorf(exit.Usage, "no service is configured in %s: name the files", dir)
 			}
-			var errs []error
 			for _, path := range files {
 				service, remarks, err := settings.Check(path)
 				if errors.Is(err, os.ErrPermission) {

@@ -38,6 +38,8 @@ the volume at /data. The environment configures it:
   ASHLAR_GATEWAY_CONFIG                  further lines of gateway.toml
   ASHLAR_DAEMON_CONFIG                   further lines of daemon.toml
   ASHLAR_KEYRING_FILE                    the encryption keys (default: created at the first start)
+  ASHLAR_PREVIOUS_KEY                    for one start after a change of the key that seals the volume
+  ASHLAR_ACCEPT_NO_FLUSH                 true accepts a volume that does not flush
   ASHLAR_PROBE_LISTEN                    address of /live and /ready
   ASHLAR_METRICS                         true serves /metrics on the ports 7103, 7203 and 9100
   ASHLAR_ALERT_MAIL_TO and others        one for each flag of "ashlar alert set"
@@ -50,8 +52,11 @@ Three or more containers form a cluster with:
   ASHLAR_NAME                            which of them this is (default: the hostname)
   ASHLAR_ZONE, ASHLAR_RACK               its zone, and the machine on which it runs
 
-The root key, the cluster secret, the zone and the alert settings can come from files: append _FILE
-to the variable's name.
+The root key, the cluster secret, the previous key, the zone and the alert settings can come from
+files: append _FILE to the variable's name. Any other variable ASHLAR_* stops the start.
+
+The root key is never stored. With ASHLAR_KEYRING_FILE or ASHLAR_CLUSTER_SECRET, which a single
+container accepts too, a copy of the volume yields no objects without that key.
 
 The image also accepts the command and the variables of MinIO: see docs/tasks/replace-minio.md.`,
 		Args: cobra.NoArgs,
@@ -72,6 +77,22 @@ func thisContainer(cmd *cobra.Command) *container.Container {
 		inner.SetErr(io.Discard) // the services log to the process's own
 		return inner.ExecuteContext(ctx)
 	}}
+}
+
+// checkContainer is the part of `ashlar config check` for the variables of a container.
+func checkContainer(cmd *cobra.Command) error {
+	if !container.Inside() {
+		return nil
+	}
+	c := thisContainer(cmd)
+	if inImageForMinIO() {
+		c.MinIOArgs = []string{"server"}
+	}
+	warnings, err := c.Check()
+	for _, warning := range warnings {
+		fmt.Fprintln(cmd.OutOrStdout(), "the container's variables: warning:", warning)
+	}
+	return err
 }
 
 // healthTimeout is below that of the image's health check.

@@ -24,7 +24,7 @@ import (
 )
 
 func keyringCommand() *cobra.Command {
-	return group("keyring", "Rotate the encryption keys", keyringAddCommand(), keyringRewrapCommand(), keyringRemoveCommand(), keyringForgetCommand(), keyringQuestion(&cobra.Command{
+	return group("keyring", "Rotate the encryption keys", keyringAddCommand(), keyringExportCommand(), keyringRewrapCommand(), keyringRemoveCommand(), keyringForgetCommand(), keyringQuestion(&cobra.Command{
 		Use:   "status",
 		Short: "Show what needs each key, and which keys may be removed",
 		Long: `Show what needs each key, and which keys may be removed.
@@ -213,6 +213,28 @@ to the other gateways.`,
 	addDirFlag(cmd)
 	cmd.Flags().String("keyring", "", keyringFileUsage)
 	cmd.Flags().BoolVar(&kms, "kms", false, "add a key for SSE-KMS")
+	return cmd
+}
+
+func keyringExportCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "export",
+		Short: "Print the keyring with its secret keys, also if a container has sealed the file",
+		Args:  cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			path, _, err := locateKeyring(cmd)
+			if err != nil {
+				return err
+			}
+			text, err := textfile.Read(path)
+			if err == nil {
+				_, err = cmd.OutOrStdout().Write(text)
+			}
+			return err
+		},
+	}
+	addDirFlag(cmd)
+	cmd.Flags().String("keyring", "", keyringFileUsage)
 	return cmd
 }
 

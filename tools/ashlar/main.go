@@ -21,12 +21,16 @@ import (
 	"ashlar"
 	"ashlar/bench"
 	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/container"
 )
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	useVolumeForScratch()
+	if container.Inside() {
+		container.OfferKeys(os.Environ())
+	}
 	ashlar.AlignPolls()
 	var err error
 	if args := asMinIO(os.Args); args != nil {

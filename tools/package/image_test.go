@@ -122,7 +122,7 @@ func TestImage(t *testing.T) {
 			test(t, images.minio)
 		})
 	}
-	for name, test := range map[string]func(*testing.T, store){"volume": onVolume, "devices": onDevices, "mistakes": mistakes, "backups": backups} {
+	for name, test := range map[string]func(*testing.T, store){"volume": onVolume, "devices": onDevices, "mistakes": mistakes, "supplied key": withSuppliedKey, "backups": backups} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, newStore(t, images.plain))
@@ -196,12 +196,13 @@ func onVolume(t *testing.T, s store) {
 		t.Error("no warning about the lower capacity")
 	}
 	c.stop()
+	s.with("ASHLAR_CODE=2+2").run(t).exits(2, "asks for more parity")
 	s.with("ASHLAR_GATEWAY_CONFIG=regoin = 'x'").run(t).exits(2, "regoin")
 	s.with("ASHLAR_GATEWAY_CONFIG=keyring-file = '/x'").run(t).exits(2, "remove keyring-file")
 
 	secretFile := filepath.Join(t.TempDir(), "secret")
 	check(t, os.WriteFile(secretFile, []byte("another-secret\n"), 0o644))
-	s = s.with("ASHLAR_ACCESS_KEY=OTHER", "ASHLAR_SECRET_KEY=", "ASHLAR_SECRET_KEY_FILE=/tmp/secret", "ASHLAR_BUCKETS=photos,logs,new", "ASHLAR_CAPACITY=6GiB", "ASHLAR_CODE=2+2")
+	s = s.with("ASHLAR_ACCESS_KEY=OTHER", "ASHLAR_SECRET_KEY=", "ASHLAR_SECRET_KEY_FILE=/tmp/secret", "ASHLAR_BUCKETS=photos,logs,new", "ASHLAR_CAPACITY=6GiB")
 	s.mounts = map[string]string{"/tmp": filepath.Dir(secretFile)}
 	check(t, os.Chmod(filepath.Dir(secretFile), 0o755))
 	c = s.run(t).healthy()
@@ -289,6 +290,7 @@ func onDevices(t *testing.T, s store) {
 func mistakes(t *testing.T, s store) {
 	s.with("ASHLAR_ACCESS_KEY=").run(t).exits(2, "ASHLAR_ACCESS_KEY is not set")
 	s.with("ASHLAR_SECRET_KEY=").run(t).exits(2, "ASHLAR_SECRET_KEY is not set")
+	s.with("ASHLAR_BUCKET=photos").run(t).exits(2, "ASHLAR_BUCKET: Ashlar has no such variable")
 	s.with("ASHLAR_BUCKETS=No_Name").run(t).exits(2, "not a bucket name")
 	s.with("ASHLAR_CAPACITY=1000TiB").run(t).exits(2, "lower ASHLAR_CAPACITY")
 	s.with("ASHLAR_CODE=4+2").run(t).exits(2, "needs 6 devices")

@@ -110,8 +110,12 @@ func inMinIOsPlace(t *testing.T, bundle string) {
 	c.passes("mc", "ls", "local/later")
 	c.stop()
 
+	c = s.with("MINIO_DEFAULT_BUCKETS=photos:private").run(t).healthy()
+	contains(t, c.request("GET", "http://127.0.0.1:9000/photos/note"), "403 ")
+	c.stop()
+	s.run(t).healthy().stop()
 	s.env = nil
-	s.run(t).exits(3, "has a root key of its own")
+	s.run(t).exits(2, "no default root key")
 
 	// Another path, password and user, and a shell that creates a bucket.
 	s.volumes, s.volume, s.uid = map[string]string{"/export": s.volume}, t.TempDir(), 1000
@@ -138,9 +142,10 @@ func inMinIOsPlace(t *testing.T, bundle string) {
 	s.run(t).exits(3, "mount it again")
 }
 
-// onMinIOsDrives has three paths on two file systems, HTTPS, and the default root key.
+// onMinIOsDrives has three paths on two file systems, HTTPS, and MinIO's default password.
 func onMinIOsDrives(t *testing.T, bundle string) {
-	s := asMinIO(t, bundle, "minio server /mnt/d{1...3} --address :9443 --certs-dir /certs", "ASHLAR_ACCEPT_NO_FLUSH=true", "MINIO_DEFAULT_BUCKETS=photos:public")
+	s := asMinIO(t, bundle, "minio server /mnt/d{1...3} --address :9443 --certs-dir /certs", "ASHLAR_ACCEPT_NO_FLUSH=true", "MINIO_DEFAULT_BUCKETS=photos:public").
+		with(rootKey("minioadmin", "minioadmin")...)
 	kmsKey := func(letter string) string { return "MINIO_KMS_SECRET_KEY=my-key:" + strings.Repeat(letter, 43) + "=" }
 	inMemory := func() string {
 		dir := t.TempDir()
@@ -152,13 +157,15 @@ func onMinIOsDrives(t *testing.T, bundle string) {
 	check(t, errors.Join(os.Mkdir(first+"/1", 0o755), os.Mkdir(first+"/2", 0o755)))
 	s.volumes = map[string]string{"/mnt/d1": first + "/1", "/mnt/d2": first + "/2", "/mnt/d3": inMemory(), "/certs": t.TempDir()}
 	trusted := writeCertificate(t, s.volumes["/certs"])
-	c := s.with(kmsKey("A")).run(t).healthy()
+	s.with("MINIO_STORAGE_CLASS_STANDARD=EC:2").run(t).exits(2, "needs 4 disks")
+	s = s.with(kmsKey("A"), "MINIO_STORAGE_CLASS_STANDARD=EC:1")
+	c := s.run(t).healthy()
 	c.tls = &tls.Config{RootCAs: trusted, ServerName: "minio"}
-	contains(t, c.log(), "on 2 disks", "add no redundancy: /mnt/d2.", "default password", "whoever has the volume")
+	contains(t, c.log(), "on 2 disks", "add no redundancy: /mnt/d2.", "everybody knows the root password", "Keep a copy of MINIO_KMS_SECRET_KEY")
 	// A new key reaches the other drive without a restart.
 	c.passes("ashlar", "keyring", "add", "second")
 	c.passes("sh", "-c", "! rm -rf /mnt && ! rm -rf /mnt/d1/* && ! rm -rf /mnt/d3/* && test -d /mnt/d1/disks && test -d /mnt/d3/disks")
-	c.passes("bash", "-c", "[[ $(</mnt/d3/keyring.copy) == *second* ]]")
+	c.passes("bash", "-c", "[[ $(ashlar keyring export --keyring /mnt/d3/keyring.copy) == *second* && $(</mnt/d3/keyring.copy) != *second* ]]")
 	contains(t, c.request("PUT", "https://127.0.0.1:9443/photos/empty"), "200 ", "AES256")
 	c.passes("sh", "-ec", `export MC_HOST_s=http://minioadmin:minioadmin@127.0.0.1:7290
 		mc encrypt set sse-kms my-key s/photos; echo the text | mc pipe s/photos/sealed`)
@@ -167,15 +174,15 @@ func onMinIOsDrives(t *testing.T, bundle string) {
 	// The first drive is lost.
 	s.volumes["/mnt/d1"] = first + "/2"
 	s.run(t).exits(3, "run `ashlar recover`")
-	recovery := s.with(append(rootKey("minioadmin", "minioadmin"), "MINIO_VOLUMES=/mnt/d{1...3}")...)
+	recovery := s.with("MINIO_VOLUMES=/mnt/d{1...3}")
 	recovery.command = strings.Fields("ashlar recover --keyring /mnt/d3/keyring.copy")
 	recovery.run(t).exits(0, "start the container as usual")
 	copied := s.volumes["/mnt/d3"] + "/keyring.copy" // which cannot be written at this start
 	check(t, errors.Join(os.Remove(copied), os.Mkdir(copied, 0o700)))
-	c = s.with(kmsKey("E")).run(t).healthy()
+	s.with(kmsKey("E")).run(t).exits(3, "set its previous value again")
+	c = s.run(t).healthy()
 	c.tls = &tls.Config{RootCAs: trusted, ServerName: "minio"}
 	contains(t, c.request("GET", "https://127.0.0.1:9443/photos/empty"), "200 ")
-	contains(t, c.log(), "already has another key named my-key")
 	contains(t, c.request("PUT", "https://127.0.0.1:9443/photos/later"), "200 ", "aws:kms", "my-key")
 	c.passes("bash", "-c", "[[ $(MC_HOST_s=http://minioadmin:minioadmin@127.0.0.1:7290 mc cat s/photos/sealed) == 'the text' ]]")
 	c.passes("bash", "-c", "[[ $(ashlar status) == *SECRET_FILE_PROBLEM*keyring.copy* ]]")
@@ -184,7 +191,7 @@ func onMinIOsDrives(t *testing.T, bundle string) {
 // startedByAScript has a server that needs the script's directory and proxy variables.
 func startedByAScript(t *testing.T, bundle string) {
 	const proxyNote = "reached through HTTP_PROXY"
-	s := asMinIO(t, bundle, "")
+	s := asMinIO(t, bundle, "", rootKey("admin", rootSecret)...)
 	s.volumes = map[string]string{"/mnt/data": t.TempDir(), "/mnt/certs": t.TempDir()}
 	writeCertificate(t, s.volumes["/mnt/certs"])
 	s.command = inShell("cd /mnt && minio server data --certs-dir certs")
@@ -194,6 +201,12 @@ func startedByAScript(t *testing.T, bundle string) {
 	if _, err := os.Stat(s.volumes["/mnt/data"] + "/config/gateway.toml"); err != nil {
 		t.Errorf("the store is not in the script's directory: %v", err)
 	}
+
+	// Commands work without the variables that only the script has.
+	kms := "MINIO_KMS_SECRET_KEY=my-key:" + strings.Repeat("A", 43) + "="
+	sealed := asMinIO(t, bundle, "")
+	sealed.command = inShell("export " + strings.Join(append(rootKey("admin", rootSecret), kms), " ") + "; minio server /data")
+	sealed.run(t).healthy().passes("ashlar", "bucket", "create", "photos").passes("ashlar", "keyring", "add").stop()
 
 	s.command = inShell("export HTTPS_PROXY=http://127.0.0.1:1; exec minio server /mnt/data")
 	c = s.run(t).healthy()
@@ -213,7 +226,7 @@ const gate = "touch /tmp/waits; until [ -e /tmp/go ]; do sleep 0.1; done"
 
 // withScripts has an alias for another host, and scripts in /tmp.
 func withScripts(t *testing.T, bundle, command string) store {
-	s := asMinIO(t, bundle, "", "MC_HOST_other=http://key:secret@keycloak:1")
+	s := asMinIO(t, bundle, "", "MC_HOST_other=http://key:secret@keycloak:1").with(rootKey("admin", rootSecret)...)
 	s.command, s.volumes = inShell(command), map[string]string{"/tmp": t.TempDir()}
 	for name, text := range map[string]string{
 		"gate":   "#!/bin/sh\n" + gate,
@@ -345,7 +358,7 @@ func onMinIOsVolume(t *testing.T, bundle string) {
 		{"/data2", "", "minio server /data /data2"},
 		{"/bitnami", "/minio/data", "ashlar server"},
 	} {
-		s, old := asMinIO(t, bundle, ""), t.TempDir()
+		s, old := asMinIO(t, bundle, "", rootKey("admin", rootSecret)...), t.TempDir()
 		check(t, os.MkdirAll(old+c.drive+"/.minio.sys", 0o755))
 		s.command, s.volumes = []string{"sh", "-c", c.command}, map[string]string{c.mount: old}
 		before := fingerprint(t, old) + fingerprint(t, s.volume)
@@ -356,5 +369,6 @@ func onMinIOsVolume(t *testing.T, bundle string) {
 	}
 	asMinIO(t, bundle, "server http://minio{1...4}/data").run(t).exits(2, "container-cluster.md")
 	asMinIO(t, bundle, "server /data", "ASHLAR_PEERS=a,b,c", "ASHLAR_NAME=a", "ASHLAR_CLUSTER_SECRET="+strings.Repeat("s", 32)).run(t).exits(2, "no default root key")
+	asMinIO(t, bundle, "server /data").run(t).exits(2, "MINIO_ROOT_PASSWORD=")
 	asMinIO(t, bundle, "server /data", "MINIO_KMS_MASTER_KEY=k:x").run(t).exits(2, "remove MINIO_KMS_MASTER_KEY")
 }

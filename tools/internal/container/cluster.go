@@ -82,6 +82,9 @@ func (c *container) preparePeer(ctx context.Context) (err error) {
 			return invalid("ASHLAR_CODE: with %v, %d containers of %s each could not serve while one restarts. The default is %v", code, s.Servers, ui.Count(s.Disks, "disk"), s.Propose())
 		}
 		rec.Plan.Large, rec.Plan.Small, rec.Plan.DisksNeeded = code, s.Small(), s.DisksNeeded(code)
+		if err := c.env.raiseParity(&rec.Plan, s.Servers*s.Disks); err != nil {
+			return err
+		}
 	}
 	return c.SaveRecord()
 }
@@ -95,9 +98,6 @@ func (c *container) newPeerRecord(ctx context.Context) error {
 	c.Record = &setup.Record{
 		Plan: setup.Plan{Cluster: "main", Large: copies, Small: copies}, Zone: "main", Patterns: c.Options.Disks, Listeners: setup.Listeners{Listen: setup.DefaultListen},
 		RootAccessKey: c.env.accessKey, Container: &setup.ContainerState{Cluster: true},
-	}
-	if err := ashlar.WriteFile(c.ConfigPath(setup.SecretFile), []byte(c.env.secret+"\n"), 0o600); err != nil {
-		return err
 	}
 	found, err := c.Devices(ctx, ashlar.ClusterID{})
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"ashlar/internal/secrets"
 	"ashlar/tools/internal/setup"
 	"ashlar/tools/settings"
 )
@@ -60,13 +61,21 @@ func (c *container) writeConfig(s setup.Service, fixed, defaults tomlKeys, writt
 		return err
 	}
 	text = fmt.Appendf(nil, "# Written at every start of the container. Put changes into %s.\n%s", variable, text)
-	old, err := os.ReadFile(path)
+	old, err := secrets.ReadFile(path)
 	if sum := sha256.Sum256(old); err == nil && *written != nil && !bytes.Equal(sum[:], *written) && !bytes.Equal(old, text) {
 		return denied("%s was edited: put the changes into %s, and delete the file", path, variable)
-	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	} else if err != nil && !errors.Is(err, fs.ErrNotExist) && !lacksKey(err) {
 		return err
 	}
-	if err := setup.WriteIfChanged(path, text); err != nil {
+	switch {
+	case keys["accounts"] == nil: // only those have secrets in the file itself
+		err = setup.WriteIfChanged(path, text)
+	case bytes.Equal(old, text):
+		err = reseal(path)
+	default:
+		err = writeSealed(path, text)
+	}
+	if err != nil {
 		return err
 	}
 	if sum := sha256.Sum256(text); !bytes.Equal(sum[:], *written) {
@@ -82,9 +91,6 @@ func (c *container) writeConfig(s setup.Service, fixed, defaults tomlKeys, writt
 }
 
 func (c *container) writeGateway() error {
-	if !setup.Exists(c.ConfigPath(setup.KeyringFile)) {
-		return denied("%s is missing, and objects cannot be read without it: restore it from your copy", c.ConfigPath(setup.KeyringFile))
-	}
 	// Docker kills a container ten seconds after SIGTERM.
 	defaults := tomlKeys{"listen": c.Record.Listen, "shutdown-delay": "0s", "shutdown-grace": "5s"}
 	if c.env.cluster != nil { // balancers need time to send clients elsewhere
@@ -96,7 +102,14 @@ func (c *container) writeGateway() error {
 	if c.env.minio != nil {
 		maps.Copy(defaults, c.env.minio.Gateway)
 	}
-	if err := c.writeConfig(setup.GatewayService, nil, defaults, &c.Record.Container.Gateway); err != nil {
+	fixed := tomlKeys{"root-secret-file": secrets.InMemory + rootSecretName}
+	if c.env.supplied.Current != nil {
+		fixed["recovery-secret-file"] = secrets.InMemory + recoverySecretName
+	}
+	if c.suppliesAllKeys() {
+		defaults["keyring-on-disks"] = false
+	}
+	if err := c.writeConfig(setup.GatewayService, fixed, defaults, &c.Record.Container.Gateway); err != nil {
 		return err
 	}
 	_, err := settings.Read(c.ConfigPath("gateway.toml"), &c.gateway)

@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,6 +21,7 @@ import (
 
 	"ashlar"
 	"ashlar/diskmgr"
+	"ashlar/internal/secrets"
 	"ashlar/internal/webproxy"
 	"ashlar/placement"
 	"ashlar/placement/client"
@@ -31,7 +31,6 @@ import (
 	"ashlar/s3gw"
 	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/config/fileaccess"
-	"ashlar/tools/internal/minioimage/minioserver"
 	"ashlar/tools/internal/setup"
 	"ashlar/tools/signed"
 )
@@ -124,15 +123,8 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 		Ready:               func(context.Context, string) error { return nil },             // a failure ends ctx
 	}}}
 	c.Devices, c.continueMember, c.askOthers = c.examineDisks, placement.ContinueAlone, c.askPeers
-	minio, err := o.readMinIO()
-	if err != nil {
+	if c.env, err = o.readEnvironment(); err != nil {
 		return err
-	}
-	if c.env, err = readEnvironment(o.getenv, minio); err != nil {
-		return err
-	}
-	if c.env.defaultKey && c.env.cluster != nil { // an empty volume cannot tell that the others have a key
-		return invalid("a cluster has no default root key: set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, the same in all containers")
 	}
 	c.supervisor = services
 	services.run = func(ctx context.Context, service string) error {
@@ -156,11 +148,8 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 	}
 	defer unlock()
 	_ = os.Remove(partialDiskFile) // of a start that was interrupted; createDiskFile reports one that stays
-	if c.Record, err = c.ReadRecord(); err != nil {
+	if err := c.openRecord(); err != nil {
 		return err
-	}
-	if c.Record != nil && c.Record.Container == nil {
-		return denied("%s was written by `ashlar setup` on a server, and cannot be used in a container", c.ConfigPath(setup.RecordFile))
 	}
 	for _, path := range c.keyringCopyPaths() { // the image's rm looks for these locks
 		if unlock, err := setup.LockDir(filepath.Join(filepath.Dir(path), "disks")); err == nil { // a drive may have failed
@@ -180,7 +169,7 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 	}()
 	defer c.background.Wait()
 	defer fail(nil)
-	c.Options = setup.Options{Name: "container", Address: "127.0.0.1", Disks: c.diskPatterns(), Code: c.env.code, RootAccessKey: c.env.accessKey, RootSecret: c.env.secret}
+	c.Options = setup.Options{Name: "container", Address: "127.0.0.1", Disks: c.diskPatterns(), Code: c.env.code, RootAccessKey: c.env.accessKey, NoRootSecret: true}
 	err = f(ctx, c)
 	if ctx.Err() != nil {
 		err = context.Cause(ctx)
@@ -194,6 +183,20 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 	return err
 }
 
+// openRecord needs the supplied keys, because the record of an interrupted first start is sealed.
+func (c *container) openRecord() (err error) {
+	if err := secrets.Use(c.env.supplied); err != nil {
+		return err
+	}
+	if c.Record, err = c.ReadRecord(); err != nil {
+		return missingKey(err, c.ConfigPath(setup.RecordFile), c.env.supplied)
+	}
+	if c.Record != nil && c.Record.Container == nil {
+		return denied("%s was written by `ashlar setup` on a server, and cannot be used in a container", c.ConfigPath(setup.RecordFile))
+	}
+	return c.holdSecrets()
+}
+
 func volumeInUse(path string) error {
 	return denied("another container uses the volume at %s: stop it first, or give each a volume of its own", path)
 }
@@ -203,10 +206,10 @@ func (o *Container) Serve(ctx context.Context) error {
 	err := o.with(ctx, func(ctx context.Context, c *container) error {
 		if c.env.cluster != nil {
 			return setup.InTurn(ctx, c.serveProbes, c.checkMoments, c.preparePeer, c.issueCertificates, c.configure, c.followAlerts, c.servePeers,
-				c.untilInstruction(c.awaitRelease, c.awaitMove, c.startPeer, c.awaitGateway, c.createBuckets, c.serve))
+				c.untilInstruction(c.awaitRelease, c.awaitMove, c.startPeer, c.checkParity, c.awaitGateway, c.createBuckets, c.serve))
 		}
 		return setup.InTurn(ctx, c.serveProbes, c.checkMoments, c.checkFirstProvision, c.prepare, c.configure, c.followAlerts, c.serveCommands,
-			c.untilInstruction(c.awaitRelease, c.start, c.awaitGateway, c.createBuckets, c.serve))
+			c.untilInstruction(c.awaitRelease, c.start, c.checkParity, c.awaitGateway, c.createBuckets, c.serve))
 	})
 	if errors.Is(err, errRestart) && ctx.Err() == nil {
 		return restartProcess()
@@ -242,7 +245,7 @@ func (c *container) prepare(ctx context.Context) error {
 	c.Options.Confirm = func() error {
 		c.Record.Container = &setup.ContainerState{}
 		noteFirstFile(c.Record.Container, c.fileBytes)
-		return nil
+		return c.env.raiseParity(&c.Record.Plan, len(c.Record.Unclaimed))
 	}
 	out := c.Out
 	c.Out = io.Discard // the proposal names flags, and nobody is asked
@@ -263,9 +266,17 @@ func (c *container) configure(ctx context.Context) error {
 	if err := c.followRootKey(); err != nil {
 		return err
 	}
-	if err := c.followMinIO(); err != nil {
+	lacksKMSKey, err := c.checkKMSKey()
+	if err == nil {
+		err = c.sealVolume(ctx)
+	}
+	if err == nil && lacksKMSKey {
+		err = c.addKMSKey()
+	}
+	if err != nil {
 		return err
 	}
+	c.followMinIO()
 	if err := c.copyKeyringToDrives(ctx); err != nil {
 		return err
 	}
@@ -349,73 +360,6 @@ func (c *container) rootClient() signed.Client {
 	return signed.Client{Endpoint: c.endpoint(), Keys: signed.Keys{AccessKey: c.env.accessKey, SecretKey: c.env.secret, Region: cmp.Or(c.gateway.Region, "us-east-1")}}
 }
 
-// createBuckets keeps trying, because a store that cannot write must still serve reads.
-func (c *container) createBuckets(ctx context.Context) error {
-	state := c.Record.Container
-	client := c.rootClient()
-	for _, bucket := range c.env.buckets {
-		name := bucket.Name
-		for n := 0; !slices.Contains(state.Buckets, name); n++ {
-			attempt, cancel := context.WithTimeout(ctx, time.Minute)
-			err := c.createBucket(attempt, client, bucket)
-			if signed.HasCode(err, "ReadOnlySite") {
-				c.Say("The bucket %s is not created, because this site is a standby and gets the primary's buckets.", name)
-				err = nil
-			}
-			cancel()
-			if err == nil {
-				state.Buckets, state.Creating = append(state.Buckets, name), ""
-				err = c.SaveRecord()
-			} else if ctx.Err() == nil {
-				c.Say("The bucket %s was not created yet: %v", name, err)
-				err = ashlar.Backoff{Min: time.Second, Max: time.Minute}.Sleep(ctx, n)
-			}
-			if err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// createBucket never opens a bucket that exists: its owner may have made it private, before an
-// import, a recovery or the replacement of this volume.
-func (c *container) createBucket(ctx context.Context, client signed.Client, bucket minioserver.Bucket) error {
-	create := func() error {
-		if err := client.Do(ctx, http.MethodPut, bucket.Name, nil); !signed.HasCode(err, "BucketAlreadyOwnedByYou") {
-			return err
-		}
-		return nil
-	}
-	if bucket.Policy == nil {
-		if client.Do(ctx, http.MethodHead, bucket.Name, nil) == nil {
-			return nil
-		}
-		return create()
-	}
-	state, query := c.Record.Container, url.Values{"policy": {""}}
-	switch err := client.Do(ctx, http.MethodGet, bucket.Name, query); {
-	case signed.HasCode(err, "NoSuchBucket"):
-		state.Creating = bucket.Name
-		if err := c.SaveRecord(); err != nil {
-			return err
-		}
-		if err := create(); err != nil {
-			return err
-		}
-	case !signed.HasCode(err, "NoSuchBucketPolicy"): // nil if it has one
-		return err
-	case state.Creating != bucket.Name:
-		c.Say("The bucket %s exists, so MINIO_DEFAULT_BUCKETS does not allow anonymous access to it. `mc anonymous set` does that.", bucket.Name)
-		return nil
-	}
-	resp, err := client.Send(ctx, signed.Call{Method: http.MethodPut, Bucket: bucket.Name, Query: query, Body: bucket.Policy})
-	if err != nil {
-		return err
-	}
-	return resp.Body.Close()
-}
-
 // serve provisions the store, and then locks the state directory for Started.
 func (c *container) serve(ctx context.Context) error {
 	announceBuckets()
@@ -433,7 +377,10 @@ func (c *container) serve(ctx context.Context) error {
 	if err := unix.Flock(int(started.Fd()), unix.LOCK_EX); err != nil {
 		return err
 	}
-	c.Say("S3 is served at %s. Keep a copy of %s elsewhere: objects cannot be read without it.", c.listeners(), c.keySource())
+	c.Say("S3 is served at %s.", c.listeners())
+	if key := c.env.supplied.Current; key != nil {
+		c.Say("Keep a copy of %s elsewhere: objects cannot be read without it.", key.From)
+	}
 	if webproxy.IsSet() {
 		c.Say("Webhooks, Vault, identity providers and other stores are reached through HTTP_PROXY or HTTPS_PROXY, unless NO_PROXY names them.")
 	}

@@ -2,6 +2,7 @@ package container
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"regexp"
@@ -12,6 +13,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"ashlar"
+	"ashlar/internal/secrets"
 	"ashlar/placement/alert"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/textfile"
@@ -23,13 +25,14 @@ import (
 // environment is the configuration of a container. Zero values were not set.
 type environment struct {
 	accessKey, secret string
-	defaultKey        bool // no variable names the root key
 	minio             *minioserver.Settings
 	buckets           []minioserver.Bucket
 	acceptNoFlush     bool
 	capacity          int64
 	code              ashlar.Code // of a single container
 	keyring           *givenKeyring
+	supplied          secrets.Keys
+	files             []string // that variables name
 	provision         *provision.File
 	provisionErr      error // why ASHLAR_PROVISION_FILE cannot be loaded
 	cluster           *clusterEnvironment
@@ -44,6 +47,26 @@ type environment struct {
 // validDomain matches the names of zones and racks, which may be those of Kubernetes nodes.
 var validDomain = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,252}$`)
 
+// readEnvironment is for a start, which needs the root key and understands every variable.
+func (o *Container) readEnvironment() (environment, error) {
+	minio, err := o.readMinIO()
+	if err != nil {
+		return environment{}, err
+	}
+	read := map[string]bool{}
+	e, err := readEnvironment(func(name string) string { read[name] = true; return o.getenv(name) }, minio)
+	if err != nil {
+		return e, err
+	}
+	e.files = o.namedFiles()
+	if minio != nil {
+		err = errors.Join(e.useMinIOKey(), e.checkTargetsStay())
+	} else {
+		err = e.checkRootKey()
+	}
+	return e, errors.Join(err, o.rejectUnknown(read))
+}
+
 func readEnvironment(getenv func(string) string, minio *minioserver.Settings) (e environment, err error) {
 	var clusterSecret string
 	for name, value := range map[string]*string{"ASHLAR_ACCESS_KEY": &e.accessKey, "ASHLAR_SECRET_KEY": &e.secret, "ASHLAR_CLUSTER_SECRET": &clusterSecret, "ASHLAR_ZONE": &e.zone} {
@@ -51,14 +74,9 @@ func readEnvironment(getenv func(string) string, minio *minioserver.Settings) (e
 			return e, err
 		}
 	}
+	var kms minioserver.KMSKey
 	if minio != nil {
-		e.minio, e.buckets = minio, minio.Buckets
-		err = e.useMinIOKey()
-	} else {
-		err = e.checkRootKey()
-	}
-	if err != nil {
-		return e, err
+		e.minio, e.buckets, kms = minio, minio.Buckets, minio.KMSKey
 	}
 	clusterSecret = strings.TrimSpace(clusterSecret) // as from a file
 	switch {
@@ -85,6 +103,9 @@ func readEnvironment(getenv func(string) string, minio *minioserver.Settings) (e
 		}
 	}
 	if e.keyring, err = readGivenKeyring(getenv("ASHLAR_KEYRING_FILE"), clusterSecret); err != nil {
+		return e, err
+	}
+	if e.supplied, err = readSupplied(getenv, e.keyring, clusterSecret, kms); err != nil {
 		return e, err
 	}
 	if e.cluster, err = readCluster(getenv, clusterSecret); err != nil {
@@ -160,17 +181,10 @@ func splitList(text string) []string {
 
 // followRootKey lets the environment decide, so that a restart changes the root key.
 func (c *container) followRootKey() error {
-	old, _ := textfile.Secret(c.ConfigPath(setup.SecretFile)) // a lost file is written again
-	if old == c.env.secret && c.Record.RootAccessKey == c.env.accessKey {
+	if c.Record.RootAccessKey == c.env.accessKey {
 		return nil
 	}
-	if c.env.defaultKey { // a forgotten variable must not open the store to everybody
-		return denied("this store has a root key of its own, and no variable names one: set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD")
-	}
 	c.Say("The root key in the environment has changed, and the previous one no longer works. Objects, users and their keys are not affected.")
-	if err := ashlar.WriteFile(c.ConfigPath(setup.SecretFile), []byte(c.env.secret+"\n"), 0o600); err != nil {
-		return err
-	}
 	c.Record.RootAccessKey = c.env.accessKey
 	return c.SaveRecord()
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/secrets"
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/textfile"
 	"ashlar/tools/internal/setup"
@@ -101,25 +102,30 @@ func (k *keyringCopies) follow(ctx context.Context) {
 
 // copyKeyring never replaces a newer copy, and keeps one that may have a key that the keyring lacks.
 func copyKeyring(text []byte, to string) error {
-	old, err := os.ReadFile(to)
+	stored, err := os.ReadFile(to)
+	old, unopened := secrets.Open(stored)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
 		return err
+	case unopened != nil:
+		if err := ashlar.WriteFile(fmt.Sprintf("%s.before-%.8x", to, sha256.Sum256(stored)), stored, 0o600); err != nil {
+			return err
+		}
 	case bytes.Equal(old, text):
-		return nil
+		return reseal(to)
 	case setup.IsOlderKeyring(text, old):
 		if bytes.HasPrefix(old, text) { // it has all keys; the last one may have been removed on purpose
-			return nil
+			return reseal(to)
 		}
 		return errors.New("it has a later key: if the first drive was restored from a snapshot, add that key to the keyring, and otherwise stop the container and rename the copy")
 	case !bytes.HasPrefix(text, old):
 		// A fixed name for each text, because the next write may fail again and again.
-		if err := ashlar.WriteFile(fmt.Sprintf("%s.before-%.8x", to, sha256.Sum256(old)), old, 0o600); err != nil {
+		if err := writeSealed(fmt.Sprintf("%s.before-%.8x", to, sha256.Sum256(old)), old); err != nil {
 			return err
 		}
 	}
-	return ashlar.WriteFile(to, text, 0o600)
+	return writeSealed(to, text)
 }
 
 // keyringCopyPaths includes those of earlier starts: the store keeps using a drive that the command no longer names.
@@ -157,7 +163,7 @@ func (c *container) copyKeyringToDrives(ctx context.Context) error {
 // checkNoNewerCopy keeps a recovery from using the copy of a drive that has missed a key.
 func (c *container) checkNoNewerCopy(ring []byte) error {
 	for _, path := range c.keyringCopyPaths() {
-		if other, err := os.ReadFile(path); err == nil && setup.IsOlderKeyring(ring, other) {
+		if other, err := secrets.ReadFile(path); err == nil && setup.IsOlderKeyring(ring, other) {
 			return denied("--keyring is older than %s, which has a later key: name that file", path)
 		}
 	}

@@ -2,16 +2,15 @@ package container
 
 import (
 	"bytes"
-	"crypto/hkdf"
-	"crypto/sha256"
 	"encoding/base64"
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
+	"os"
 	"slices"
 
 	"ashlar"
+	"ashlar/internal/secrets"
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/textfile"
@@ -29,16 +28,22 @@ type givenKeyring struct {
 	derived bool   // from the cluster secret
 }
 
+func deriveKeyring(secret string) []byte {
+	key := secrets.Key{Secret: []byte(secret)}.Derive("keyring")
+	return fmt.Appendf(nil, "sse-s3 first %s\n", base64.StdEncoding.EncodeToString(key))
+}
+
 // readGivenKeyring returns nil if there is neither a file nor a secret.
 func readGivenKeyring(path, secret string) (_ *givenKeyring, err error) {
 	given := &givenKeyring{path: path, derived: path == ""}
 	switch {
 	case path != "":
+		if stored, _ := os.ReadFile(path); secrets.IsSealed(stored) {
+			return nil, invalid("ASHLAR_KEYRING_FILE: %s is a sealed file of a volume: name the output of `ashlar keyring export` instead", path)
+		}
 		given.text, err = textfile.Read(path)
 	case secret != "":
-		var key []byte
-		key, err = hkdf.Key(sha256.New, []byte(secret), nil, "ashlar keyring", 32)
-		given.text = fmt.Appendf(nil, "sse-s3 first %s\n", base64.StdEncoding.EncodeToString(key))
+		given.text = deriveKeyring(secret)
 	default:
 		return nil, nil
 	}
@@ -57,13 +62,21 @@ func readGivenKeyring(path, secret string) (_ *givenKeyring, err error) {
 // replaces a newer keyring.
 func (c *container) followKeyring() error {
 	given, path := c.env.keyring, c.ConfigPath(setup.KeyringFile)
-	if given == nil {
-		return nil
-	}
 	old, err := textfile.Read(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return ashlar.WriteFile(path, given.text, 0o600)
-	} else if err != nil || bytes.Equal(old, given.text) {
+	unused := c.Record == nil || c.Record.Plan.ID == (ashlar.ClusterID{}) // nothing was encrypted yet
+	switch {
+	case lacksKey(err) && (given == nil || !unused && !c.Record.Container.KeyringRejected):
+		return missingKey(err, path, c.env.supplied)
+	case given == nil:
+		return nil // the gateway reports any other error
+	case lacksKey(err):
+		if err := c.SetAside(path, nil); err != nil {
+			return err
+		}
+		return writeSealed(path, given.text)
+	case errors.Is(err, fs.ErrNotExist):
+		return writeSealed(path, given.text)
+	case err != nil || bytes.Equal(old, given.text):
 		return err
 	}
 	ring, err := keyring.Parse(old)
@@ -73,13 +86,15 @@ func (c *container) followKeyring() error {
 	dropped := slices.DeleteFunc(slices.Clone(ring.Keys()), func(k keyring.Key) bool { return slices.Contains(given.keys, k) })
 	related := len(dropped) < len(ring.Keys())
 	switch {
-	case c.Record == nil || c.Record.Plan.ID == (ashlar.ClusterID{}): // nothing was encrypted yet
+	case unused:
 	case !given.derived && setup.IsOlderKeyring(given.text, old):
-		c.Say("Warning: ASHLAR_KEYRING_FILE is older than %s, which stays in use. Update that file from this one, or remove the keys that it lacks with `ashlar keyring remove`.", path)
+		c.Say("Warning: ASHLAR_KEYRING_FILE is older than %s, which stays in use. Update that file from `ashlar keyring export`, or remove the keys that it lacks with `ashlar keyring remove`.", path)
 		return nil
 	case !related && c.Record.Container.KeyringRejected: // the volume's keyring has sealed nothing
 	case given.derived && (related || c.env.cluster == nil):
-		c.Say("Warning: %s has keys that do not come from ASHLAR_CLUSTER_SECRET. Keep a copy of it, and name that in ASHLAR_KEYRING_FILE.", path)
+		if c.env.cluster != nil {
+			c.Say("Warning: %s has keys that a new container would lack. Name the output of `ashlar keyring export` in ASHLAR_KEYRING_FILE.", path)
+		}
 		c.env.keyring = nil
 		return nil
 	case given.derived:
@@ -89,15 +104,30 @@ func (c *container) followKeyring() error {
 			"If this volume is older than a key rotation, add its keys at the top of that file", path)
 	}
 	if len(dropped) > 0 {
-		if err := c.SetAside(path, given.text); err != nil {
+		if err := c.keepKeyring(old); err != nil {
 			return err
 		}
 	}
-	return ashlar.WriteFile(path, given.text, 0o600)
+	return writeSealed(path, given.text)
+}
+
+// keepKeyring saves the keys of a keyring that is about to be replaced.
+func (c *container) keepKeyring(old []byte) error {
+	path := c.ConfigPath(setup.KeyringFile)
+	kept := path + ".before-" + setup.Timestamp()
+	c.Say("Kept the previous %s as %s.", path, kept)
+	return writeSealed(kept, old)
+}
+
+// suppliesAllKeys reports whether ASHLAR_KEYRING_FILE is a complete copy of the keyring.
+func (c *container) suppliesAllKeys() bool {
+	text, _ := textfile.Read(c.ConfigPath(setup.KeyringFile)) // it differs then
+	given := c.env.keyring
+	return given != nil && !given.derived && c.env.supplied.Current != nil && bytes.Equal(text, given.text)
 }
 
 // noteKeyring records whether the gateway has found that the volume's keyring is not the cluster's.
-// While that is so, the container follows changes of ASHLAR_KEYRING_FILE without a restart.
+// While that is so, a change of ASHLAR_KEYRING_FILE makes the container start again.
 func (c *container) noteKeyring(rejected bool) error {
 	if state := c.Record.Container; state.KeyringRejected != rejected {
 		state.KeyringRejected = rejected
@@ -113,17 +143,5 @@ func (c *container) noteKeyring(rejected bool) error {
 	if err != nil || bytes.Equal(given.text, was.text) { // it may be half written
 		return nil
 	}
-	c.env.keyring = given
-	return c.followKeyring()
-}
-
-// keySource is what the operator must keep.
-func (c *container) keySource() string {
-	switch {
-	case c.env.keyring == nil:
-		return filepath.Join(c.home, "config", setup.KeyringFile)
-	case c.env.keyring.derived:
-		return "ASHLAR_CLUSTER_SECRET"
-	}
-	return "ASHLAR_KEYRING_FILE"
+	return errRestart // the sealed files and the recovery secret follow the key too
 }

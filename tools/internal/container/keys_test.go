@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/secrets"
 	"ashlar/s3gw"
 	"ashlar/s3gw/keyring"
 	"ashlar/tools/internal/setup"
@@ -33,6 +34,7 @@ func usedContainer(t *testing.T, volume, given string) *container {
 	var err error
 	c.env, err = peerEnvironment("KEYRING_FILE=" + file)
 	check(t, err)
+	check(t, secrets.Use(secrets.Keys{})) // sealing_test.go has the sealed files
 	return c
 }
 
@@ -87,6 +89,13 @@ func TestContainerWaitsForTheClustersKeyring(t *testing.T) {
 	c.gateway.Listen = gateway.Listener.Addr().String()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+	if err := c.awaitGateway(ctx); err != errRestart {
+		t.Fatalf("the file has changed: %v", err)
+	}
+	var err error
+	c.env, err = peerEnvironment("KEYRING_FILE=" + file)
+	check(t, err)
+	check(t, c.followKeyring())
 	check(t, c.awaitGateway(ctx))
 	if kept, _ := filepath.Glob(c.ConfigPath("keyring.before-*")); len(kept) != 1 || c.Record.Container.KeyringRejected {
 		t.Errorf("kept %v, state %+v", kept, c.Record.Container)

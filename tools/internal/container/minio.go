@@ -21,9 +21,9 @@ var volumeFolders = []string{volumeConfigDir, volumeStateDir, volumeDiskDir}
 // readMinIO returns nil unless the container has MinIO's command, or only MinIO's root key.
 func (o *Container) readMinIO() (*minioserver.Settings, error) {
 	if o.MinIOArgs == nil && (o.getenv("ASHLAR_ACCESS_KEY")+o.getenv("ASHLAR_ACCESS_KEY_FILE") != "" || !minioserver.NamesRootKey(o.getenv)) {
-		return nil, nil
+		return nil, minioserver.RejectUntranslated(o.Environ)
 	}
-	return minioserver.Read(o.MinIOArgs, o.Environ, volumeConfigDir)
+	return minioserver.Read(o.MinIOArgs, o.Environ)
 }
 
 // useMinIOKey takes the root key from MinIO's variables, unless only Ashlar's are set.
@@ -31,13 +31,27 @@ func (e *environment) useMinIOKey() error {
 	m, own := e.minio, e.accessKey+e.secret != ""
 	switch {
 	case m.User == "" && own:
-		return e.checkRootKey()
+		if err := e.checkRootKey(); err != nil {
+			return err
+		}
 	case m.User == "":
-		e.accessKey, e.secret, e.defaultKey = minioserver.DefaultKey, minioserver.DefaultKey, true
+		return invalid("there is no default root key. Set these two variables, with the output of `openssl rand -hex 20` for SECRET:\n" +
+			"  MINIO_ROOT_USER=admin\n  MINIO_ROOT_PASSWORD=SECRET")
 	case own && (e.accessKey != m.User || e.secret != m.Password):
 		return invalid("the variables of Ashlar and of MinIO name different root keys: remove one pair")
 	default:
 		e.accessKey, e.secret = m.User, m.Password
+	}
+	if e.secret == minioserver.DefaultKey {
+		m.KeepOutForeignPages()
+	}
+	return nil
+}
+
+// checkTargetsStay rejects a [[notify]] that would silently replace the targets of MinIO's variables.
+func (e *environment) checkTargetsStay() error {
+	if e.minio.Gateway["notify"] != nil && e.config[setup.GatewayService]["notify"] != nil {
+		return invalid("[[notify]] in ASHLAR_GATEWAY_CONFIG would replace the targets of MINIO_NOTIFY_*: declare all targets in one of the two")
 	}
 	return nil
 }
@@ -208,25 +222,17 @@ func (c *container) announceAsMinIO() {
 	fmt.Fprintln(os.Stderr, "API:", url)
 }
 
-// followMinIO logs the translation, and writes the files that its settings name.
-func (c *container) followMinIO() error {
+// followMinIO logs the translation.
+func (c *container) followMinIO() {
 	m := c.env.minio
 	if m == nil {
-		return nil
+		return
 	}
 	for _, note := range m.Notes {
 		c.Say("%s", note)
 	}
 	if c.env.secret == minioserver.DefaultKey {
-		c.Say("Warning: the root key has MinIO's default password, which everybody knows. Set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD.")
-	}
-	if err := c.followKMSKey(); err != nil {
-		return err
+		c.Say("Warning: everybody knows the root password minioadmin. Until you change it, web pages of other machines cannot call this store.")
 	}
 	c.addFolderBuckets()
-	var all []error
-	for path, secret := range m.Secrets {
-		all = append(all, setup.WriteIfChanged(path, []byte(secret+"\n")))
-	}
-	return errors.Join(all...)
 }

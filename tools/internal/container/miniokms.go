@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/base64"
 	"fmt"
-	"path/filepath"
 
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/textfile"
@@ -12,45 +11,47 @@ import (
 	"ashlar/tools/internal/setup"
 )
 
-// followKMSKey adds the key of MINIO_KMS_SECRET_KEY to the keyring. It never changes or removes a
-// key, so stored objects do not depend on the variable.
-func (c *container) followKMSKey() error {
-	key, path := c.env.minio.KMSKey, c.ConfigPath(setup.KeyringFile)
-	if key.Name == "" || !setup.Exists(path) { // writeGateway explains a missing keyring
-		return nil
+// checkKMSKey reports whether the keyring lacks the key of MINIO_KMS_SECRET_KEY. It precedes the sealing, because
+// a value that changes from start to start must never become the only way to the keyring.
+func (c *container) checkKMSKey() (lacks bool, err error) {
+	path := c.ConfigPath(setup.KeyringFile)
+	if c.env.minio == nil || c.env.minio.KMSKey.Name == "" || !setup.Exists(path) { // sealVolume explains a missing keyring
+		return false, nil
 	}
 	if c.env.config[setup.GatewayService]["vault"] != nil {
-		return invalid("remove MINIO_KMS_SECRET_KEY: with [vault] in ASHLAR_GATEWAY_CONFIG, the keys belong in Vault")
+		return false, invalid("remove %s: with [vault] in ASHLAR_GATEWAY_CONFIG, the keys belong in Vault. If it has sealed the volume, rename it to %s for one start", kmsVariable, previousVariable)
 	}
 	text, err := textfile.Read(path)
 	if err != nil {
-		return err
+		return false, err
 	}
 	ring, err := keyring.Parse(text)
 	if err != nil {
-		return denied("%s is damaged: %w. Restore it from your copy", path, err)
+		return false, denied("%s is damaged: %w. Restore it from your copy", path, err)
 	}
-	secret := base64.StdEncoding.AppendEncode(nil, key.Secret)
+	key, shared := c.env.minio.KMSKey, c.env.keyring != nil || c.env.cluster != nil // the volume has only a copy of the keyring
 	switch {
-	case ring.Has(key.Name):
-		if !bytes.Contains(text, secret) {
-			c.Say("Warning: the value of MINIO_KMS_SECRET_KEY has no effect, because the keyring already has another key named %s. For a new key, use a new name.", key.Name)
-		}
-	case c.env.keyring != nil || c.env.cluster != nil: // the volume has only a copy of the keyring
-		return invalid("MINIO_KMS_SECRET_KEY cannot add a key to a keyring that you supply or that a cluster shares. Remove the variable, or name in ASHLAR_KEYRING_FILE "+
-			"a copy of %s with the further line \"kms %s KEY\", with a key from `openssl rand -base64 32`", path, key.Name)
-	default:
-		err := keyfile.Edit(path, func(text []byte) ([]byte, error) {
-			text = fmt.Appendf(bytes.TrimSuffix(text, []byte("\n")), "\n%s %s %s\n", keyring.KindKMS, key.Name, secret)
-			_, err := keyring.Parse(text)
-			return text, err
-		})
-		if err != nil {
-			return err
-		}
-		c.Say("Added the SSE-KMS key %s to the keyring. If you have a copy of the keyring, renew it.", key.Name)
+	case !ring.Has(key.Name) && shared:
+		return false, invalid("%s cannot add a key to a keyring that you supply or that a cluster shares. Remove the variable, or name in ASHLAR_KEYRING_FILE "+
+			"the output of `ashlar keyring export` with the further line \"kms %s KEY\", with a key from `openssl rand -base64 32`", kmsVariable, key.Name)
+	case !ring.Has(key.Name):
+		return true, nil
+	case !shared && !bytes.Contains(text, base64.StdEncoding.AppendEncode(nil, key.Secret)):
+		return false, denied("the keyring has another key named %s than %s: set the previous value again, or give the new key a new name", key.Name, kmsVariable)
 	}
-	c.Say("Warning: MINIO_KMS_SECRET_KEY does not protect this volume. The keys are in %s, so whoever has the volume can read the objects. "+
-		"To keep the keys elsewhere, replace the variable with [vault] in ASHLAR_GATEWAY_CONFIG: see configuration.md.", filepath.Join(c.home, "config", setup.KeyringFile))
-	return nil
+	return false, nil
+}
+
+// addKMSKey never changes or removes a key, so objects keep theirs when the variable changes.
+func (c *container) addKMSKey() error {
+	key := c.env.minio.KMSKey
+	err := keyfile.Edit(c.ConfigPath(setup.KeyringFile), func(text []byte) ([]byte, error) {
+		text = fmt.Appendf(bytes.TrimSuffix(text, []byte("\n")), "\n%s %s %s\n", keyring.KindKMS, key.Name, base64.StdEncoding.EncodeToString(key.Secret))
+		_, err := keyring.Parse(text)
+		return text, err
+	})
+	if err == nil {
+		c.Say("Added the SSE-KMS key %s to the keyring.", key.Name)
+	}
+	return err
 }

@@ -24,18 +24,22 @@ func TestKMSVariableOnlyAddsKeys(t *testing.T) {
 		{environment{cluster: c.env.cluster}, "one", "a", "cannot add a key", 1},
 		{environment{config: map[setup.Service]tomlKeys{setup.GatewayService: {"vault": tomlKeys{}}}}, "one", "a", "belong in Vault", 1},
 		{environment{}, "one", "a", "Added", 2},
-		{environment{}, "one", "a", "whoever has the volume", 2},
-		{environment{}, "one", "b", "has no effect", 2},
+		{environment{}, "one", "a", "", 2},
+		{environment{}, "one", "b", "give the new key a new name", 2},
 		{environment{}, "first", "b", "Added", 3},
-		{supplied, "one", "a", "whoever has the volume", 3},
+		{supplied, "one", "a", "", 3},
 	} {
 		value := base64.StdEncoding.EncodeToString([]byte(strings.Repeat(step.letter, 32)))
-		settings, err := minioserver.Read(nil, []string{"MINIO_KMS_SECRET_KEY=" + step.name + ":" + value}, "")
+		settings, err := minioserver.Read(nil, []string{"MINIO_KMS_SECRET_KEY=" + step.name + ":" + value})
 		check(t, err)
 		var log strings.Builder
 		c.Out, c.env = &log, step.env
 		c.env.minio = settings
-		if err := c.followKMSKey(); err != nil {
+		lacks, err := c.checkKMSKey()
+		if lacks {
+			err = c.addKMSKey()
+		}
+		if err != nil {
 			log.WriteString(err.Error())
 		}
 		text, err := os.ReadFile(c.ConfigPath(setup.KeyringFile))
@@ -43,7 +47,7 @@ func TestKMSVariableOnlyAddsKeys(t *testing.T) {
 		ring, err := keyring.Parse(text)
 		check(t, err)
 		after := string(text)
-		if !strings.HasPrefix(after, before) || len(ring.Keys()) != step.keys || !strings.Contains(log.String(), step.want) || strings.Contains(after+log.String(), value) {
+		if !strings.HasPrefix(after, before) || len(ring.Keys()) != step.keys || !strings.Contains(log.String(), step.want) || step.want == "" && log.Len() > 0 || strings.Contains(after+log.String(), value) {
 			t.Errorf("step %d prints %q, and leaves\n%s", i, &log, after)
 		}
 		before = after

@@ -4,14 +4,13 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"slices"
-	"time"
 
 	"ashlar"
 	"ashlar/diskmgr"
+	"ashlar/internal/secrets"
 	"ashlar/placement"
 	"ashlar/placement/client"
 	"ashlar/tools/internal/setup"
@@ -153,6 +152,11 @@ func (c *container) agreeToRecover(ctx context.Context) error {
 	if !slices.ContainsFunc(found, isOurs) {
 		return denied("there is no disk of a store in %s or %s", deviceDir, volumeDiskDir)
 	}
+	return c.recordNewStore(state)
+}
+
+// recordNewStore records a single container with a new CA.
+func (c *container) recordNewStore(state *setup.ContainerState) error {
 	keys, err := c.FirstSecrets()
 	if err != nil {
 		return err
@@ -173,7 +177,7 @@ func (c *container) agreeToRecover(ctx context.Context) error {
 // with a random keyring. The previous file is kept.
 func (c *container) adoptKeyring(ring []byte) error {
 	path := c.ConfigPath(setup.KeyringFile)
-	old, err := os.ReadFile(path)
+	old, err := secrets.ReadFile(path)
 	if err != nil || ring == nil || bytes.Equal(old, ring) {
 		return err
 	}
@@ -183,8 +187,8 @@ func (c *container) adoptKeyring(ring []byte) error {
 	if !c.Record.Container.Recovering {
 		return denied("--keyring differs from %s, which this volume's store uses: omit it", path)
 	}
-	if err := ashlar.WriteFile(fmt.Sprintf("%s.before-%d", path, time.Now().UnixNano()), old, 0o600); err != nil {
+	if err := c.keepKeyring(old); err != nil {
 		return err
 	}
-	return ashlar.WriteFile(path, ring, 0o600)
+	return writeSealed(path, ring)
 }

@@ -17,7 +17,6 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 	"ashlar/tools/internal/cli/ui"
-	"ashlar/tools/internal/minioimage/minioserver"
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/internal/setup"
 )
@@ -56,7 +55,7 @@ func (o *Container) Running() (*Running, error) {
 	if !Inside() || !isLocked(volumeDiskDir) {
 		return nil, nil
 	}
-	env, err := readEnvironment(o.getenv, &minioserver.Settings{}) // the root key is not needed, and may be MinIO's
+	env, err := readEnvironment(o.getenv, nil)
 	if err != nil {
 		return nil, err
 	}

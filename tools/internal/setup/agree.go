@@ -163,13 +163,13 @@ func (r *Installer) CreateCA(keys secrets) error {
 // FirstSecrets keeps a keyring and a root secret that the operator has put in place.
 func (r *Installer) FirstSecrets() (s secrets, err error) {
 	s.RootAccessKey = cmp.Or(r.Options.RootAccessKey, "ADMIN")
-	if r.Options.RootSecret == "" && !ValidAccessKey.MatchString(s.RootAccessKey) { // a container has checked its own
+	if !r.Options.NoRootSecret && !ValidAccessKey.MatchString(s.RootAccessKey) { // a container has checked its own
 		return s, invalid("--root-access-key: want 3 to 128 letters, digits, dots, dashes and underscores")
 	}
 	s.RootSecret, err = textfile.Secret(cmp.Or(r.Options.RootSecretFile, r.ConfigPath(SecretFile)))
 	switch {
-	case r.Options.RootSecret != "":
-		s.RootSecret = r.Options.RootSecret
+	case r.Options.NoRootSecret:
+		s.RootSecret = ""
 	case r.Options.RootSecretFile == "" && errors.Is(err, fs.ErrNotExist):
 		s.RootSecret = fmt.Sprintf("%x", random(20))
 	case err != nil:
@@ -187,7 +187,7 @@ func (r *Installer) FirstSecrets() (s secrets, err error) {
 	if ring, err := keyring.Read(path); err != nil || !ring.Seals(store.SSES3) {
 		return s, invalid("%s exists, but has no usable sse-s3 key: correct it or move it away", path)
 	}
-	s.Keyring, err = os.ReadFile(path)
+	s.Keyring, err = textfile.Read(path)
 	return s, err
 }
 

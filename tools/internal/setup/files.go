@@ -14,6 +14,7 @@ import (
 	"text/template"
 
 	"ashlar"
+	sealed "ashlar/internal/secrets"
 	"ashlar/placement/health"
 	"ashlar/placement/wire"
 )
@@ -50,7 +51,15 @@ func (r *Installer) WriteFiles(context.Context) error {
 		return err
 	}
 	keys := rec.Unwritten.Secrets
-	for name, text := range map[string][]byte{KeyringFile: keys.Keyring, SecretFile: []byte(keys.RootSecret + "\n")} {
+	ring, err := sealed.Seal(r.ConfigPath(KeyringFile), keys.Keyring)
+	if err != nil {
+		return err
+	}
+	files := map[string][]byte{KeyringFile: ring}
+	if !r.Options.NoRootSecret {
+		files[SecretFile] = []byte(keys.RootSecret + "\n")
+	}
+	for name, text := range files {
 		if err := errors.Join(create(r.ConfigPath(name), text, 0o600), r.Give(r.ConfigPath(name), "", GatewayService.user, 0o640)); err != nil {
 			return err
 		}

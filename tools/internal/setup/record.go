@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"slices"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon"
+	sealed "ashlar/internal/secrets"
 	"ashlar/placement/client"
 	"ashlar/placement/pki"
 	"ashlar/placement/wire"
@@ -65,7 +65,7 @@ type credentials struct {
 
 // ReadRecord returns nil if the machine has no record.
 func (m *Machine) ReadRecord() (*Record, error) {
-	text, err := os.ReadFile(m.ConfigPath(RecordFile))
+	text, err := sealed.ReadFile(m.ConfigPath(RecordFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -85,7 +85,12 @@ func (r *Installer) SaveRecord() error {
 	if err != nil {
 		return err
 	}
-	return WriteIfChanged(r.ConfigPath(RecordFile), append(text, '\n'))
+	if text = append(text, '\n'); r.Record.Unwritten != nil {
+		if text, err = sealed.Seal(r.ConfigPath(RecordFile), text); err != nil {
+			return err
+		}
+	}
+	return WriteIfChanged(r.ConfigPath(RecordFile), text)
 }
 
 // CheckState rejects a configuration that was restored without the state directories.
@@ -149,6 +154,8 @@ type ContainerState struct {
 	FileBytes int64 `json:"file_bytes,omitempty"`
 	// Buckets were created once, and may have been deleted since.
 	Buckets []string `json:"buckets,omitempty"`
+	// Access has the suffixes of MINIO_DEFAULT_BUCKETS that were last applied, by bucket.
+	Access map[string]string `json:"access,omitempty"`
 	// Creating did not exist before, so it may get its public policy after an interruption too.
 	Creating string `json:"creating,omitempty"`
 	// Gateway is the SHA-256 of gateway.toml as it was written.

@@ -62,7 +62,7 @@ type Options struct {
 	// Confirm is called after a proposal was written. An error ends the setup.
 	Confirm func() error
 
-	RootSecret string // from a container's environment
+	NoRootSecret bool // a container keeps it in memory
 }
 
 // Result is what the operator needs afterwards.

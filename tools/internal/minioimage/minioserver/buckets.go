@@ -1,6 +1,7 @@
 package minioserver
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -8,10 +9,38 @@ import (
 	"ashlar/s3gw/s3"
 )
 
-// Bucket is one to create. Policy is nil for a private one.
+// Private is the access of a bucket without a policy.
+const Private = "private"
+
+// Bucket is one to create.
 type Bucket struct {
-	Name   string
-	Policy []byte
+	Name string
+	// Access is Private, "download", "upload" or "public". It is empty if MINIO_DEFAULT_BUCKETS does not list the bucket.
+	Access string
+	// Implied is set if the list has only the name.
+	Implied bool
+}
+
+// Policy is nil for a private bucket.
+func (b Bucket) Policy() []byte {
+	actions, ok := anonymous[b.Access]
+	if !ok {
+		return nil
+	}
+	text, _ := json.Marshal(map[string]any{"Version": "2012-10-17", "Statement": []any{ // only strings
+		allowEverybody(actions.bucket, b.Name), allowEverybody(actions.objects, b.Name+"/*"),
+	}})
+	return text
+}
+
+// AccessOf returns the Access whose Policy has exactly these bytes, or "" if somebody else has written them.
+func AccessOf(bucket string, policy []byte) string {
+	for _, access := range []string{Private, "download", "upload", "public"} {
+		if bytes.Equal(policy, Bucket{Name: bucket, Access: access}.Policy()) {
+			return access
+		}
+	}
+	return ""
 }
 
 // anonymous has what everybody may do with a bucket and with its objects, by the names of `mc anonymous set`.
@@ -28,12 +57,10 @@ func (t *translation) readBuckets() error {
 		if _, err := s3.ParseBucket(name); err != nil {
 			return fmt.Errorf("MINIO_DEFAULT_BUCKETS: %q is not a bucket name: want 3 to 63 lowercase letters, digits, dots and dashes", name)
 		}
-		bucket := Bucket{Name: name}
-		if actions, ok := anonymous[access]; ok {
-			bucket.Policy, _ = json.Marshal(map[string]any{"Version": "2012-10-17", "Statement": []any{ // only strings
-				allowEverybody(actions.bucket, name), allowEverybody(actions.objects, name+"/*"),
-			}})
-		} else if access != "" && access != "none" && access != "private" {
+		bucket := Bucket{Name: name, Access: Private, Implied: access == ""}
+		if _, ok := anonymous[access]; ok {
+			bucket.Access = access
+		} else if access != "" && access != "none" && access != Private {
 			return fmt.Errorf("MINIO_DEFAULT_BUCKETS: %q: want none, download, upload or public after the colon", item)
 		}
 		t.Buckets = append(t.Buckets, bucket)

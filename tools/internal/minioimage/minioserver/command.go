@@ -15,7 +15,7 @@ var (
 	usedFlags    = []string{"address", "console-address", "certs-dir", "config-dir"}
 	shortFlags   = map[string]string{"S": "certs-dir", "C": "config-dir"}
 	quietFlags   = []string{"quiet", "anonymous", "compat", "no-compat"} // without a value, and without an effect on clients
-	ignoredFlags = strings.Fields(`ftp sftp license interface memlimit shutdown-timeout idle-timeout read-header-timeout conn-user-timeout
+	ignoredFlags = strings.Fields(`ftp sftp license memlimit shutdown-timeout idle-timeout read-header-timeout conn-user-timeout
 		dns-cache-ttl max-idle-conns-per-host send-buf-size recv-buf-size crossdomain-xml log-dir log-size log-compress log-prefix`)
 )
 
@@ -64,6 +64,8 @@ func parseCommand(args []string) (command, error) {
 			continue
 		case name == "config":
 			return c, errors.New("--config is not supported: put the file's paths and addresses into the command, and its root key into MINIO_ROOT_USER and MINIO_ROOT_PASSWORD")
+		case name == "interface":
+			return c, errors.New("--interface is not supported: name the interface's address in --address")
 		case slices.Contains(ignoredFlags, name):
 			c.ignored = append(c.ignored, "--"+name)
 		case !slices.Contains(usedFlags, name):

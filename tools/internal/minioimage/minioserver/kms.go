@@ -14,28 +14,45 @@ const kmsKeyBytes = 32
 // KMSKey is the key for SSE-KMS that MINIO_KMS_SECRET_KEY asks for.
 type KMSKey struct {
 	Name string
-	// Secret is derived from the variable. It is stored on the volume, and must not open MinIO's old data.
+	// Secret is derived from the variable. It is in the keyring, and must not open MinIO's old data.
 	Secret []byte
 }
 
 // validKeyName has no slash, because a key named aws/s3/first would hide the one that stored objects need.
 var validKeyName = regexp.MustCompile(`^[\w.-]{1,128}$`)
 
+// ParseKMSKey reads a value of MINIO_KMS_SECRET_KEY. It reports false for any other string.
+func ParseKMSKey(value string) (KMSKey, bool) {
+	name, encoded, _ := strings.Cut(value, ":")
+	given, err := base64.StdEncoding.DecodeString(encoded)
+	if err != nil || len(given) != kmsKeyBytes || !validKeyName.MatchString(name) {
+		return KMSKey{}, false
+	}
+	secret, err := hkdf.Key(sha256.New, given, nil, "ashlar kms "+name, kmsKeyBytes)
+	return KMSKey{Name: name, Secret: secret}, err == nil
+}
+
+// KMSKeyOf returns the key that an environment names, or one without a name if it names no valid one.
+func KMSKeyOf(environ []string) KMSKey {
+	v, err := readVariables(environ)
+	if t := (translation{variables: v}); err == nil && t.readKMSKey() == nil {
+		return t.KMSKey
+	}
+	return KMSKey{}
+}
+
 func (t *translation) readKMSKey() error {
 	value, err := t.variables.takeOrFile("MINIO_KMS_SECRET_KEY")
 	if err != nil || value == "" {
 		return err
 	}
-	name, encoded, _ := strings.Cut(value, ":")
-	given, err := base64.StdEncoding.DecodeString(encoded)
-	if err != nil || len(given) != kmsKeyBytes || !validKeyName.MatchString(name) {
+	var ok bool
+	if t.KMSKey, ok = ParseKMSKey(value); !ok {
 		return errors.New("MINIO_KMS_SECRET_KEY: want NAME:KEY, with a name of letters, digits, dots, hyphens and underscores, and a key from `openssl rand -base64 32`")
 	}
 	if isOn(t.variables["MINIO_KMS_AUTO_ENCRYPTION"]) {
 		delete(t.variables, "MINIO_KMS_AUTO_ENCRYPTION")
-		t.note("Warning: MINIO_KMS_AUTO_ENCRYPTION has no effect. Buckets encrypt with SSE-S3 by default; `mc encrypt set` selects SSE-KMS.")
+		t.note("For MINIO_KMS_AUTO_ENCRYPTION, buckets encrypt with SSE-S3 by default, and this key seals its keyring. `mc encrypt set` selects SSE-KMS.")
 	}
-	t.KMSKey.Name = name
-	t.KMSKey.Secret, err = hkdf.Key(sha256.New, given, nil, "ashlar kms "+name, kmsKeyBytes)
-	return err
+	return nil
 }

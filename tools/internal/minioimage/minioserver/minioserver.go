@@ -2,13 +2,15 @@
 // Bitnami's, into the settings of an Ashlar container.
 //
 // Every MINIO_ variable is translated, named in a note, or rejected. It is rejected if ignoring it
-// would change who has access or which keys protect the data. Notes and errors never show a secret.
+// would change access, encryption, redundancy, audit records or events (safety.go). Notes and errors
+// never show a secret.
 package minioserver
 
 import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -18,10 +20,11 @@ import (
 	"strings"
 
 	"ashlar"
+	"ashlar/internal/secrets"
 	"ashlar/s3gw/console"
 )
 
-// DefaultKey is MinIO's access key and secret if no variable names them.
+// DefaultKey is MinIO's default password, which everybody knows.
 const DefaultKey = "minioadmin"
 
 // Page is the page of the manual that messages name.
@@ -39,9 +42,12 @@ type Settings struct {
 	Buckets        []Bucket
 	// KMSKey has no name if none is asked for.
 	KMSKey KMSKey
+	// Parity is the number of drives whose loss all objects must survive, by the variable ParityFrom.
+	Parity     uint8
+	ParityFrom string
 	// Gateway has keys of gateway.toml.
 	Gateway map[string]any
-	// Secrets are the contents of the files that Gateway names, by their paths.
+	// Secrets are those that Gateway names, for secrets.Hold.
 	Secrets map[string]string
 	// Notes are lines for the log.
 	Notes []string
@@ -62,10 +68,9 @@ func RootKey(environ []string) (user, password string) {
 	return "", ""
 }
 
-// Read translates the arguments of `minio`, which may be none, and its environment. The paths of
-// Secrets are in secretDir. Errors have kind Invalid.
-func Read(args, environ []string, secretDir string) (*Settings, error) {
-	t := &translation{Settings: Settings{Secrets: map[string]string{}}, secretDir: secretDir}
+// Read translates the arguments of `minio`, which may be none, and its environment. Errors have kind Invalid.
+func Read(args, environ []string) (*Settings, error) {
+	t := &translation{Settings: Settings{Secrets: map[string]string{}}}
 	if err := t.run(args, environ); err != nil {
 		return nil, ashlar.E("minio", "", ashlar.Invalid, err)
 	}
@@ -76,7 +81,6 @@ type translation struct {
 	Settings
 	command   command
 	variables variables
-	secretDir string
 	// bitnami is set without a path in the command. Bitnami's image has variables in place of flags.
 	bitnami bool
 }
@@ -90,15 +94,25 @@ func (t *translation) run(args, environ []string) (err error) {
 	}
 	t.bitnami = len(t.command.paths) == 0
 	t.Gateway = map[string]any{"answers": "minio", "any-region": true, "signature-v2": true}
-	for _, step := range []func() error{t.readKMSKey, t.readListeners, t.readOpenID, t.variables.rejectSecurity, t.readPaths, t.readRootKey, t.readNames, t.readBuckets, t.readTargets} {
+	all := maps.Clone(t.variables)
+	for _, step := range []func() error{t.readKMSKey, t.readListeners, t.readOpenID, t.readPaths, t.readParity, t.readRootKey, t.readNames, t.readBuckets, t.readTargets} {
 		if err := step(); err != nil {
 			return err
 		}
+	}
+	if err := t.variables.rejectUnsafe(all); err != nil {
+		return err
 	}
 	if ignored := append(t.command.ignored, t.variables.left()...); len(ignored) > 0 {
 		t.note("Warning: Ashlar does not support these settings, which have no effect: %s. See %s.", strings.Join(ignored, ", "), Page)
 	}
 	return nil
+}
+
+// holdSecret returns the path under which the gateway finds a secret.
+func (t *translation) holdSecret(name, secret string) string {
+	t.Secrets[name] = secret
+	return secrets.InMemory + name
 }
 
 func (t *translation) note(format string, args ...any) {
@@ -116,8 +130,15 @@ func (t *translation) readPaths() (err error) {
 	if dir := t.variables["MINIO_DATA_DIR"]; len(patterns) == 0 && dir != "" {
 		patterns = []string{t.variables.take("MINIO_DATA_DIR")}
 	}
-	t.Paths, err = expandPaths(patterns)
-	return err
+	if t.Paths, err = expandPaths(patterns); err != nil {
+		return err
+	}
+	if volumes := t.variables.take("MINIO_VOLUMES"); volumes != "" { // MinIO prefers it to the command
+		if paths, err := expandPaths(strings.Fields(volumes)); err != nil || !slices.Equal(paths, t.Paths) {
+			return errors.New("MINIO_VOLUMES and the command name different paths: remove the variable")
+		}
+	}
+	return nil
 }
 
 // validUser excludes the separators of an Authorization header.
@@ -171,7 +192,11 @@ func (t *translation) readListeners() error {
 		t.Gateway["listen"], t.Gateway["tls-listen"] = plainListen, address
 	}
 	serverURL := v.take("MINIO_SERVER_URL")
-	if isOff(v.take("MINIO_BROWSER")) || consoleAddress == "" {
+	browser := cmp.Or(v.take("MINIO_BROWSER"), "on")
+	if !isOn(browser) && !isOff(browser) {
+		return errors.New("MINIO_BROWSER: want on or off")
+	}
+	if isOff(browser) || consoleAddress == "" {
 		return nil
 	}
 	if consolePort, err := portOf("--console-address", consoleAddress); err != nil {
@@ -214,6 +239,7 @@ func (t *translation) readCertificate() (found bool, err error) {
 		return false, err
 	}
 	entries, _ := os.ReadDir(dir) // mostly there is none
+	onlyCAs := slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == "CAs" })
 	for _, e := range entries {
 		if inside, _ := os.ReadDir(filepath.Join(dir, e.Name())); len(inside) > 0 && !strings.HasPrefix(e.Name(), ".") {
 			t.note("Warning: the certificates in %s are not used. Ashlar serves public.crt, and trusts the CAs in SSL_CERT_DIR.", filepath.Join(dir, e.Name()))
@@ -228,6 +254,8 @@ func (t *translation) readCertificate() (found bool, err error) {
 		return true, nil
 	case required, errCert == nil, errKey == nil, errors.Is(errCert, os.ErrPermission) && flags["certs-dir"] != "":
 		return false, fmt.Errorf("HTTPS needs public.crt and private.key in %s: %w", dir, cmp.Or(errCert, errKey))
+	case flags["certs-dir"] != "" && !onlyCAs:
+		return false, fmt.Errorf("%s has no public.crt and private.key: add them, or remove --certs-dir to serve S3 unencrypted", dir)
 	case flags["certs-dir"] != "":
 		t.note("Warning: %s has no public.crt, so S3 is served unencrypted.", dir)
 	}
@@ -249,6 +277,20 @@ func (t *translation) readNames() error {
 	}
 	t.Gateway["cors-origins"] = origins
 	return nil
+}
+
+// KeepOutForeignPages is for a root key that any web page could sign with. Pages on the browser's own machine
+// keep their access, and so do origins that a variable lists.
+func (s *Settings) KeepOutForeignPages() {
+	origins, _ := s.Gateway["cors-origins"].([]string)
+	if !slices.ContainsFunc(origins, func(o string) bool { return strings.HasSuffix(o, "*") && !strings.HasSuffix(o, ":*") }) {
+		return
+	}
+	var local []string
+	for _, host := range []string{"localhost", "127.0.0.1"} {
+		local = append(local, "http://"+host, "http://"+host+":*", "https://"+host, "https://"+host+":*")
+	}
+	s.Gateway["cors-origins"] = local
 }
 
 // readDomains leaves out the values that MinIO accepts, but that never match a host name.

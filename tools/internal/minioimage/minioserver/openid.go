@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"net/url"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -57,8 +56,7 @@ func (p provider) read() error {
 	}
 	table := map[string]any{"issuer": issuer, "client-id": client, "redirect-url": redirect.String(), "minio-policies": true}
 	if secret := p.take("CLIENT_SECRET"); secret != "" {
-		path := filepath.Join(p.secretDir, "minio-openid.secret")
-		table["client-secret-file"], p.Secrets[path] = path, secret
+		table["client-secret-file"] = p.holdSecret("minio-openid.secret", secret)
 	}
 	if scopes := splitList(p.take("SCOPES")); len(scopes) > 0 {
 		table["scopes"] = scopes

@@ -3,7 +3,6 @@ package minioserver
 import (
 	"cmp"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -21,17 +20,15 @@ type target struct {
 func (t *target) peek(key string) string { return t.variables[t.prefix+key+t.suffix] }
 func (t *target) take(key string) string { return t.variables.take(t.prefix + key + t.suffix) }
 
-// secretFile returns the path of a file that will hold a secret, or "" for an empty one.
+// secretFile returns the path of a secret, or "" for an empty one.
 func (t *target) secretFile(secret string) string {
 	if secret == "" {
 		return ""
 	}
-	path := filepath.Join(t.secretDir, "notify-"+t.config.Name+".secret")
-	t.Secrets[path] = secret
-	return path
+	return t.holdSecret("notify-"+t.config.Name+".secret", secret)
 }
 
-// readTargets leaves the variables of other kinds of targets, so that they are named in the log.
+// readTargets leaves the variables of other kinds of targets, which stop the start.
 func (t *translation) readTargets() error {
 	var configs []courier.Config
 	for _, kind := range []string{courier.KindWebhook, courier.KindKafka, courier.KindNATS, courier.KindRedis} {
@@ -48,11 +45,8 @@ func (t *translation) readTargets() error {
 			name := strings.ReplaceAll(strings.ToLower(id), "_", "-")
 			badID := notify.CheckName(name) != nil || slices.ContainsFunc(configs, func(c courier.Config) bool { return c.Name == name })
 			one := &target{translation: t, prefix: prefix, suffix: suffix, config: courier.Config{Name: name, Kind: kind, Unencrypted: true}}
-			// Version 5 ignored Redis, so a container that it started must still start.
-			if kind == courier.KindRedis && (badID || !one.validRedis()) {
-				t.note("Warning: %s has no effect. A Redis target needs an ADDRESS of the form HOST:PORT, a KEY, "+
-					"the FORMAT namespace or access, and an ID that no other target has.", variable)
-				continue
+			if kind == courier.KindRedis && !badID && !one.validRedis() {
+				return fmt.Errorf("%s: a Redis target needs an ADDRESS of the form HOST:PORT, a KEY, and the FORMAT namespace or access", variable)
 			}
 			if badID {
 				return fmt.Errorf("%s: give each target an ID of its own, of up to 64 letters, digits and underscores", variable)

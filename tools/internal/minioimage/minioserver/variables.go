@@ -28,20 +28,26 @@ var imageDefaults = map[string]string{
 	"MINIO_CONFIG_ENV_FILE": "config.env",
 }
 
-func readVariables(environ []string) (variables, error) {
+func variablesOf(environ []string) variables {
 	v := variables{}
 	for _, line := range environ {
 		name, value, _ := strings.Cut(line, "=")
 		v[name] = value
 	}
-	for name, file := range imageDefaults {
-		if v[name] != file {
-			continue
-		}
-		if _, err := readSecretFile(file); errors.Is(err, fs.ErrNotExist) {
-			delete(v, name)
-		}
+	maps.DeleteFunc(v, func(name, value string) bool { return value == "" || isImageDefault(name, value) })
+	return v
+}
+
+func isImageDefault(name, value string) bool {
+	if imageDefaults[name] != value {
+		return false
 	}
+	_, err := readSecretFile(value)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+func readVariables(environ []string) (variables, error) {
+	v := variablesOf(environ)
 	if path := v.take("MINIO_CONFIG_ENV_FILE"); path != "" {
 		if err := v.addFile(path); err != nil {
 			return nil, fmt.Errorf("MINIO_CONFIG_ENV_FILE: %w", err)
@@ -113,51 +119,12 @@ func isOff(value string) bool {
 
 func (v variables) sorted() []string { return slices.Sorted(maps.Keys(v)) }
 
-// security lists the variables that stop the start, by their prefix, with what replaces them.
-var security = []struct{ prefix, remedy string }{
-	{"MINIO_KMS_", "Ashlar encrypts all objects with a keyring of its own (keys.md), or with Vault (configuration.md)"},
-	{"MINIO_SSE_", "Ashlar encrypts all objects with a keyring of its own (keys.md), or with Vault (configuration.md)"},
-	{"MINIO_CERT_PASSWD", "store the private key without a password"},
-	{"MINIO_IDENTITY_", "put [ldap] or [oidc] into ASHLAR_GATEWAY_CONFIG (sign-on.md)"},
-	{"MINIO_IAM_", "Ashlar keeps users and policies itself (identity.md)"},
-	{"MINIO_ETCD_", "Ashlar keeps users and policies itself (identity.md)"},
-	{"MINIO_POLICY_PLUGIN_", "Ashlar evaluates only its own policies (identity.md)"},
-	{"MINIO_POLICY_OPA_", "Ashlar evaluates only its own policies (identity.md)"},
-}
-
-// rejectSecurity passes a feature that its own ENABLE variable turns off.
-func (v variables) rejectSecurity() error {
-	if isOff(v.take("MINIO_API_ROOT_ACCESS")) {
-		return errors.New("MINIO_API_ROOT_ACCESS=off is not supported: the root key always works. Give it a long random password, and remove the variable")
-	}
-	if isOff(v["MINIO_KMS_AUTO_ENCRYPTION"]) {
-		delete(v, "MINIO_KMS_AUTO_ENCRYPTION")
-	}
-	var all []error
-	for _, group := range security {
-		var names []string
-		for _, name := range v.sorted() {
-			if strings.HasPrefix(name, group.prefix) && !v.turnedOff(name) {
-				names = append(names, name)
-			}
-		}
-		if len(names) > 0 {
-			all = append(all, fmt.Errorf("remove %s, which Ashlar does not support and must not ignore: %s", strings.Join(names, ", "), group.remedy))
-		}
-	}
-	return errors.Join(all...)
-}
-
 // turnedOff reports whether FEATURE_ENABLE is off for FEATURE_KEY, or FEATURE_ENABLE_ID for
 // FEATURE_KEY_ID. The first counts only while no ID is turned on, because keys have underscores too.
 func (v variables) turnedOff(name string) bool {
 	off := false
 	for other, value := range v {
-		feature, id, ok := strings.Cut(other, "_ENABLE")
-		if feature == "MINIO" || id != "" && id[0] != '_' { // an application's MINIO_ENABLE or MINIO_KMS_ENABLED means nothing to MinIO
-			continue
-		}
-		if ok && strings.HasPrefix(name, feature+"_") && strings.HasSuffix(name, id) {
+		if switches(other, name) {
 			if !isOff(value) {
 				return false
 			}
@@ -165,6 +132,20 @@ func (v variables) turnedOff(name string) bool {
 		}
 	}
 	return off
+}
+
+// isEnabled reports whether an ENABLE variable of a variable's feature is set, and not off.
+func (v variables) isEnabled(name string) bool {
+	return !v.turnedOff(name) && slices.ContainsFunc(v.sorted(), func(other string) bool { return switches(other, name) })
+}
+
+// switches reports whether one variable is the ENABLE of another's feature.
+func switches(enable, name string) bool {
+	feature, id, ok := strings.Cut(enable, "_ENABLE")
+	if feature == "MINIO" || id != "" && id[0] != '_' { // an application's MINIO_ENABLE or MINIO_KMS_ENABLED means nothing to MinIO
+		return false
+	}
+	return ok && strings.HasPrefix(name, feature+"_") && strings.HasSuffix(name, id)
 }
 
 // harmless matches variables that change nothing for clients: those of updates, of Bitnami's

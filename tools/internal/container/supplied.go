@@ -1,0 +1,114 @@
+package container
+
+// The keys that the environment supplies, and what follows from them.
+
+import (
+	"encoding/base64"
+	"encoding/hex"
+	"maps"
+	"strings"
+	"sync/atomic"
+
+	"ashlar/internal/secrets"
+	"ashlar/s3gw/keyring"
+	"ashlar/tools/internal/minioimage/minioserver"
+)
+
+const (
+	kmsVariable      = "MINIO_KMS_SECRET_KEY"
+	previousVariable = "ASHLAR_PREVIOUS_KEY"
+
+	// The names of secrets in memory.
+	rootSecretName     = "root-secret"
+	recoverySecretName = "recovery-secret"
+)
+
+// keysIn returns the keys of a keyring that Parse has accepted, and the one that seals new objects.
+func keysIn(text []byte, variable string) (all []secrets.Key, current *secrets.Key) {
+	for line := range strings.Lines(string(text)) {
+		f := strings.Fields(line)
+		if len(f) != 3 || f[0] != keyring.KindS3 && f[0] != keyring.KindKMS {
+			continue
+		}
+		key := secrets.Key{From: variable}
+		key.Secret, _ = base64.StdEncoding.DecodeString(f[2])
+		if all = append(all, key); f[0] == keyring.KindS3 {
+			current = &key
+		}
+	}
+	return all, current
+}
+
+// readSupplied prefers the keyring, because the other two variables may change while it stays. Each variable stands
+// for a key of a keyring, so a keyring with that key opens the volume too.
+func readSupplied(getenv func(string) string, given *givenKeyring, clusterSecret string, kms minioserver.KMSKey) (keys secrets.Keys, err error) {
+	add := func(all []secrets.Key, current *secrets.Key) {
+		if keys.All = append(keys.All, all...); keys.Current == nil {
+			keys.Current = current
+		}
+	}
+	if given != nil && !given.derived {
+		add(keysIn(given.text, "ASHLAR_KEYRING_FILE"))
+	}
+	if clusterSecret != "" {
+		add(keysIn(deriveKeyring(clusterSecret), "ASHLAR_CLUSTER_SECRET"))
+	}
+	if kms.Name != "" {
+		key := secrets.Key{From: kmsVariable, Secret: kms.Secret}
+		add([]secrets.Key{key}, &key)
+	}
+	previous, err := valueOrFile(getenv, previousVariable)
+	if previous = strings.TrimSpace(previous); previous == "" {
+		return keys, err
+	}
+	text := []byte(previous)
+	if _, err := keyring.Parse(text); err != nil {
+		text = deriveKeyring(previous)
+	}
+	all, _ := keysIn(text, previousVariable)
+	if kms, ok := minioserver.ParseKMSKey(previous); ok {
+		all = append(all, secrets.Key{From: previousVariable, Secret: kms.Secret})
+	}
+	add(all, nil)
+	return keys, nil
+}
+
+// OfferKeys lets a command open the volume's files with its own variables, if no server shares its keys.
+func OfferKeys(environ []string) {
+	o := &Container{Environ: environ}
+	var reading atomic.Bool // a variable may name a sealed file
+	secrets.FallBackOn(func() []secrets.Key {
+		if reading.Swap(true) {
+			return nil
+		}
+		defer reading.Store(false)
+		// A variable that cannot be read supplies no key, and the error for the sealed file names it.
+		secret, _ := valueOrFile(o.getenv, "ASHLAR_CLUSTER_SECRET")
+		given, _ := readGivenKeyring(o.getenv("ASHLAR_KEYRING_FILE"), "")
+		keys, _ := readSupplied(o.getenv, given, strings.TrimSpace(secret), minioserver.KMSKeyOf(environ))
+		return keys.All
+	})
+}
+
+// recoverySecret takes the root secret's place for the keys on the data disks, so that a password does not open them.
+func recoverySecret(key secrets.Key) string { return hex.EncodeToString(key.Derive("recovery secret")) }
+
+// holdSecrets gives the services and the commands what the environment has.
+func (c *container) holdSecrets() error {
+	if c.isNamed(c.keyringFiles()...) { // sealed with its own key, nothing could open it
+		c.env.supplied.Current = nil
+	}
+	all := map[string]string{rootSecretName: c.env.secret}
+	if key := c.env.supplied.Current; key != nil {
+		all[recoverySecretName] = recoverySecret(*key)
+	}
+	if c.env.minio != nil {
+		maps.Copy(all, c.env.minio.Secrets)
+	}
+	for name, secret := range all {
+		if err := secrets.Hold(name, []byte(secret)); err != nil {
+			return err
+		}
+	}
+	return secrets.Use(c.env.supplied)
+}
