@@ -116,6 +116,9 @@ func (c *Config) check() error {
 	report("cors-origins", checkOrigins(c.CORSOrigins))
 	report("answers", CheckAnswers(c.Answers))
 	report("default-encryption", CheckDefaultEncryption(c.DefaultEncryption))
+	if c.KeyringOnDisks != nil && *c.KeyringOnDisks && !c.KeepsKeyringOnDisks() {
+		report("keyring-on-disks", errors.New("true has no effect with [vault] or without keyring-file: remove the line"))
+	}
 	for _, u := range c.OIDCIssuers {
 		report("oidc-issuers", oidc.CheckURL(u))
 	}
@@ -184,6 +187,10 @@ func (c *Config) checkFiles() error {
 	report(err)
 	_, err = c.openKeys()
 	report(err)
+	if c.RecoverySecretFile != "" {
+		_, err = c.RecoverySecret()
+		report(err)
+	}
 	if c.TLSCertFile != "" && c.TLSKeyFile != "" {
 		_, err = certfile.Open(c.TLSCertFile, c.TLSKeyFile, time.Now, nil)
 		report(invalid("tls-cert-file", err))

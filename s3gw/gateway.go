@@ -302,22 +302,52 @@ func (c *Config) keyringOf(keys store.Keys) *ring.Live {
 		live, _ = ring.Follow("") // reads no file
 	}
 	live.Self = ring.Gateway{Name: c.service().Name, Listen: cmp.Or(c.Listen, c.TLSListen), Vault: c.Vault != nil}
+	live.OffDisks = !c.KeepsKeyringOnDisks()
 	return live
 }
 
-func (c *Config) watchSecrets(keyring *ring.Live, root iam.KeyConfig, accounts *iam.Static, https *tls.Config, log *slog.Logger) *rootsecret.Watcher {
-	w := rootsecret.New(rootsecret.Config{Keyring: keyring, Accounts: accounts, Root: root, HTTPS: https, Log: log,
+// KeepsKeyringOnDisks reports whether the data disks get the sealed keyring. A credential is supplied from
+// outside, and stays there unless the operator says otherwise.
+func (c *Config) KeepsKeyringOnDisks() bool {
+	switch {
+	case c.KeyringFile == "" || c.Vault != nil:
+		return false
+	case c.KeyringOnDisks != nil:
+		return *c.KeyringOnDisks
+	}
+	return !strings.HasPrefix(c.KeyringFile, "credential:")
+}
+
+// RecoverySecret reads the secret that seals the keys on the data disks.
+func (c *Config) RecoverySecret() (string, error) {
+	if c.RecoverySecretFile == "" {
+		root, err := c.rootKey()
+		return root.SecretKey, err
+	}
+	secret, err := textfile.Secret(c.RecoverySecretFile)
+	if err == nil && len(secret) < 8 {
+		err = errors.New("the secret must have at least 8 characters")
+	}
+	return secret, invalid("recovery-secret-file", err)
+}
+
+func (c *Config) watchSecrets(ctx context.Context, keyring *ring.Live, root iam.KeyConfig, accounts *iam.Static, https *tls.Config, log *slog.Logger) (*rootsecret.Watcher, error) {
+	watched := rootsecret.Config{Keyring: keyring, Accounts: accounts, Root: root, HTTPS: https, Log: log,
 		ReadRoot: func() (iam.KeyConfig, error) {
 			root, err := c.rootKey()
 			if err == nil {
 				_, err = c.accounts(root) // as the next start will
 			}
 			return root, err
-		}})
-	if https != nil {
+		}}
+	if c.RecoverySecretFile != "" {
+		watched.ReadRecovery = c.RecoverySecret
+	}
+	w, err := rootsecret.New(ctx, watched)
+	if err == nil && https != nil {
 		prometheus.MustRegister(w.Expiry())
 	}
-	return w
+	return w, err
 }
 
 // Main runs a gateway until ctx ends. It listens once it has its addresses; until it reaches a cluster
@@ -384,7 +414,12 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 		return err
 	}
 	opt.Keyring = cfg.keyringOf(keys)
-	files := cfg.watchSecrets(opt.Keyring, key, root, doors[len(doors)-1].TLS, log)
+	files, err := cfg.watchSecrets(ctx, opt.Keyring, key, root, doors[len(doors)-1].TLS, log)
+	if err != nil {
+		closeDoors(doors)
+		closeDoors(opt.Console)
+		return err
+	}
 	place.ReportGateway(func() health.GatewayReport {
 		report := files.Report()
 		if cfg.ProvisionProblem != nil {
@@ -419,6 +454,7 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	opt.Metrics, opt.Capacity, opt.Health = prometheus.DefaultRegisterer, place.Capacity, place.Status
 	opt.Quorum, opt.Placement, opt.Cluster, opt.Splits = place.Refresh, cfg.Placement, place, place
 	opt.ReportJobs, opt.ReportSite, opt.Disturbances = place.ReportFailingJob, place.ReportSite, place.Disturbances
+	opt.SetDiskKeys = place.SetDiskKeys
 	return Run(ctx, doors, place.Map, registry, opt)
 }
 
@@ -509,7 +545,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	var work sync.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
 	if opt.Keyring != nil {
-		follow := opt.Keyring.Join(ring.Cluster{Meta: rows, Maps: maps, Status: opt.Health, Secrets: directory.SampleSealedKeys, Log: opt.Log})
+		follow := opt.Keyring.Join(ring.Cluster{Meta: rows, Maps: maps, Status: opt.Health, Secrets: directory.SampleSealedKeys, SetDiskKeys: opt.SetDiskKeys, Log: opt.Log})
 		work.Go(func() { follow(ctx) })
 	}
 	if opt.sites != nil {

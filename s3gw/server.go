@@ -205,6 +205,8 @@ type Options struct {
 	Keys store.Keys
 	// Keyring, if set, is the keyring among Keys. Run has it follow its file and the other gateways.
 	Keyring *ring.Live
+	// SetDiskKeys is that of keyring.Cluster.
+	SetDiskKeys func(context.Context, topology.DiskKeys) error
 	// DefaultEncryption is that of new buckets: AES256 (SSE-S3) or EncryptNothing. Empty is
 	// AES256 while Keys has a key for it.
 	DefaultEncryption string

@@ -102,7 +102,7 @@ func (r *raiser) noGateway() {
 func (r *raiser) keyrings() {
 	wrong := slices.DeleteFunc(gatewaysOf(r.f.Services), func(s Service) bool { return s.Gateway.KeyringMismatch == "" })
 	each(r, KeyringMismatch, wrong, func(s Service) {
-		r.add(KeyringMismatch, s.String(), "add the cluster's keys to keyring-file on "+s.Name+", and save any line that you replace; ashlar keyring status shows what needs each key; "+
+		r.add(KeyringMismatch, s.String(), "run ashlar keyring recover on "+s.Name+", or add the cluster's keys to keyring-file there, and save any line that you replace; ashlar keyring status shows what needs each key; "+
 			"if a key is lost permanently, ashlar keyring forget --accept-lost-key KEY", "Gateway %s is not ready and rejects writes: %s.", s.Name, oneLine(s.Gateway.KeyringMismatch))
 	})
 }

@@ -17,7 +17,7 @@ import (
 
 // addKeys never advises to replace the file. That may have the last copy of a key which the roster
 // and the sample have missed.
-const addKeys = "add the cluster's keys to keyring-file in their order, and keep a copy of any line that you replace"
+const addKeys = "run `ashlar keyring recover`, or add the cluster's keys to keyring-file in their order, and keep a copy of any line that you replace"
 
 // remedy tells an operator what to do about ErrMismatch.
 const (
@@ -69,7 +69,7 @@ func (l *Live) checkedView(ctx context.Context) (*view, error) {
 	if v.mismatch != nil {
 		return nil, ashlar.E(op, "", ashlar.Unavailable, v.mismatch)
 	}
-	return v, nil
+	return v, l.awaitDisks(ctx)
 }
 
 // compareNow returns nil if a view has every key that the cluster uses. Its own comparison may be

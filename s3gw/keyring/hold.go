@@ -72,6 +72,9 @@ func (l *Live) claim(ctx context.Context, k Key, named bool) error {
 		if a == nil && unproven {
 			return ashlar.E("keyring: seal", k.Name, ashlar.Unavailable, errUnproven)
 		}
+		if why := l.notOnDisks(k); why != "" && (a == nil || !a.needed()) {
+			return ashlar.E("keyring: seal", k.Name, ashlar.Unavailable, errors.New(why))
+		}
 		if a != nil && a.needed() || a == nil && !named {
 			r.Need(k)
 			return nil

@@ -44,6 +44,8 @@ type Cluster struct {
 	Status func(context.Context) (health.Status, error)
 	// Secrets returns some of the sealed secrets of identities. It may be nil.
 	Secrets func(context.Context, meta.Store) ([]store.SealedKey, error)
+	// SetDiskKeys is that of the placement client. Nil keeps no keys on the data disks.
+	SetDiskKeys func(context.Context, topology.DiskKeys) error
 	// Log discards if nil.
 	Log *slog.Logger
 }
@@ -65,6 +67,9 @@ func (l *Live) Join(c Cluster) (run func(context.Context)) {
 	return func(ctx context.Context) {
 		var wg sync.WaitGroup
 		wg.Go(func() { l.followFile(ctx, c.Log) })
+		if c.SetDiskKeys != nil {
+			wg.Go(func() { (&diskKeeper{Live: l, Cluster: c, had: map[string]bool{}}).run(ctx) })
+		}
 		(&member{Live: l, Cluster: c}).followRoster(ctx)
 		wg.Wait()
 	}
@@ -217,6 +222,9 @@ func (m *member) round(ctx context.Context, cluster *topology.Map) error {
 	m.publishLocked()
 	m.mu.Unlock()
 	m.logChange(before, m.view.Load())
+	if before.roster == nil {
+		nudge(m.disks.wake)
+	}
 	return err
 }
 
@@ -403,7 +411,12 @@ func (m *member) accept(r *Roster, file *Ring, c census) (waiting string) {
 			unopposed[k] = time.Now()
 		default:
 			unopposed[k] = since
-			if time.Since(since) >= confirmAfter {
+			if time.Since(since) < confirmAfter {
+				continue
+			}
+			if why := m.notOnDisks(k); why != "" {
+				waiting = why
+			} else {
 				r.Accept(k)
 			}
 		}

@@ -38,6 +38,11 @@
 // A Live does not load a file that drops an accepted key, until a scan of the metadata has
 // marked that key as unused.
 //
+// # The data disks
+//
+// Every data disk keeps the keyring, sealed with the root secret (sealed.go), and a gateway keeps that
+// current (disks.go). The roster accepts a key only once the disks have it.
+//
 // # An older or foreign keyring
 //
 // No key seals before the roster has it, and a gateway must have every key of the roster that is
@@ -73,6 +78,7 @@ type Ring struct {
 	first       string // of kms
 	keys        []Key
 	httpsCA     []byte
+	text        []byte
 }
 
 // managed is put before the name of a key of SSE-S3 that seals for SSE-KMS.
@@ -110,7 +116,7 @@ func checkMode(path string) error {
 
 // Parse reads the lines of a keyring.
 func Parse(text []byte) (*Ring, error) {
-	r := &Ring{master: map[string]sse.Key{}, kms: map[string]sse.Key{}}
+	r := &Ring{master: map[string]sse.Key{}, kms: map[string]sse.Key{}, text: bytes.Clone(text)}
 	lines := bufio.NewScanner(bytes.NewReader(text))
 	for n := 1; lines.Scan(); n++ {
 		f := strings.Fields(lines.Text())

@@ -1,6 +1,7 @@
 package keyring
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -26,7 +27,10 @@ type Live struct {
 	// BeforeLoad, if set, must succeed before a changed file is used. Its error appears in the
 	// cluster's status. Set it before Join.
 	BeforeLoad func() error
+	// OffDisks keeps the keyring off the data disks, as Vault does. Set it before Join.
+	OffDisks bool
 
+	disks  diskState
 	path   string
 	view   atomic.Pointer[view]
 	wake   chan struct{}
@@ -69,7 +73,7 @@ type view struct {
 // Follow reads a keyring as Read does. With an empty path it has no keys.
 func Follow(path string) (*Live, error) {
 	l := &Live{path: path, wake: make(chan struct{}, 1)}
-	l.mu.file = &Ring{}
+	l.mu.file, l.disks.wake = &Ring{}, make(chan struct{}, 1)
 	if path != "" {
 		var err error
 		if l.mu.file, err = Read(path); err != nil {
@@ -81,7 +85,7 @@ func Follow(path string) (*Live, error) {
 }
 
 // Report returns the fields that are about the keyring.
-func (l *Live) Report() health.GatewayReport { return l.view.Load().report }
+func (l *Live) Report() health.GatewayReport { return l.reportDisks(l.view.Load().report) }
 
 // Seals reports whether there is a key for a mode that nobody names.
 func (l *Live) Seals(mode store.EncryptionMode) bool { return l.view.Load().ring.Seals(mode) }
@@ -147,9 +151,11 @@ func (l *Live) Selects(mode store.EncryptionMode, name string) string {
 }
 
 // hurry has the roster read now.
-func (l *Live) hurry() {
+func (l *Live) hurry() { nudge(l.wake) }
+
+func nudge(wake chan<- struct{}) {
 	select {
-	case l.wake <- struct{}{}:
+	case wake <- struct{}{}:
 	default:
 	}
 }
@@ -173,7 +179,7 @@ func (l *Live) reload(hurry bool) (loaded bool, err error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	changed := digest != l.Report().Keyring
+	changed := digest != l.view.Load().report.Keyring || err == nil && !bytes.Equal(next.httpsCA, l.mu.file.httpsCA)
 	if changed && !hurry && digest != l.mu.changing {
 		l.mu.changing = digest
 		return false, nil
@@ -188,6 +194,7 @@ func (l *Live) reload(hurry bool) (loaded bool, err error) {
 			l.mu.file, loaded = next, true
 		}
 		l.hurry()
+		nudge(l.disks.wake)
 	}
 	if loaded || problem != l.mu.problem {
 		l.mu.problem = problem

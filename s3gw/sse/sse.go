@@ -109,19 +109,31 @@ func nonce(index uint64, last bool) (n [12]byte) {
 }
 
 // SealKey seals a data key.
-func SealKey(with, data Key, aad []byte) []byte {
-	out := make([]byte, 12, 12+len(data)+tagBytes)
+func SealKey(with, data Key, aad []byte) []byte { return SealBytes(with, data[:], aad) }
+
+// SealBytes is SealKey for a secret of any length.
+func SealBytes(with Key, secret, aad []byte) []byte {
+	out := make([]byte, 12, 12+len(secret)+tagBytes)
 	rand.Read(out)
-	return aead(with).Seal(out, out, data[:], aad)
+	return aead(with).Seal(out, out, secret, aad)
+}
+
+// OpenBytes opens what SealBytes has sealed, or returns ErrKey.
+func OpenBytes(with Key, sealed, aad []byte) ([]byte, error) {
+	if len(sealed) < 12 {
+		return nil, ErrKey
+	}
+	secret, err := aead(with).Open(nil, sealed[:12], sealed[12:], aad)
+	if err != nil {
+		return nil, ErrKey
+	}
+	return secret, nil
 }
 
 // OpenKey opens a sealed data key, or returns ErrKey.
 func OpenKey(with Key, sealed, aad []byte) (data Key, err error) {
-	if len(sealed) != 12+len(data)+tagBytes {
-		return data, ErrKey
-	}
-	plain, err := aead(with).Open(nil, sealed[:12], sealed[12:], aad)
-	if err != nil {
+	plain, err := OpenBytes(with, sealed, aad)
+	if err != nil || len(plain) != len(data) {
 		return data, ErrKey
 	}
 	return Key(plain), nil

@@ -24,7 +24,7 @@ import (
 )
 
 func keyringCommand() *cobra.Command {
-	return group("keyring", "Rotate the encryption keys", keyringAddCommand(), keyringExportCommand(), keyringRewrapCommand(), keyringRemoveCommand(), keyringForgetCommand(), keyringQuestion(&cobra.Command{
+	return group("keyring", "Rotate the encryption keys", keyringAddCommand(), keyringExportCommand(), keyringRewrapCommand(), keyringRemoveCommand(), keyringForgetCommand(), keyringRecoverCommand(), keyringQuestion(&cobra.Command{
 		Use:   "status",
 		Short: "Show what needs each key, and which keys may be removed",
 		Long: `Show what needs each key, and which keys may be removed.
@@ -207,7 +207,7 @@ to the other gateways.`,
 			if err := keyfile.Edit(path, add); err != nil {
 				return err
 			}
-			return say(cmd, "Added %s %s to %s.\nNext:  append its line to your copy outside the cluster, then to every gateway's. They use it once all have it.\n", kind, name, path)
+			return say(cmd, "Added %s %s to %s.\nNext:  append its line to the keyring of every other gateway. They use it once all of them and the data disks have it.\n", kind, name, path)
 		},
 	}
 	addDirFlag(cmd)
@@ -261,7 +261,7 @@ command is rejected with exit code 3. Backups may still need the key: keep a cop
 			if err != nil {
 				return err
 			}
-			return say(cmd, "Removed %s from %s. Keep it in your copy while you keep backups from before %s UTC.\nNext:  do the same on the other gateways.\n",
+			return say(cmd, "Removed %s from %s. Keep a copy of it while you keep backups from before %s UTC.\nNext:  do the same on the other gateways.\n",
 				key, path, since.Format(time.DateTime))
 		},
 	}

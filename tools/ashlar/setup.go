@@ -43,8 +43,9 @@ that need it. The --alert flags work in any run, apply to the entire cluster, an
 A later run claims no additional disks: use "ashlar disk claim" for those.
 
 --recover brings back a server that has lost its system disk, from its data disks. A single
-server needs --keyring or a restored /etc/ashlar, and one of a running cluster needs a token.
-If all servers of a cluster have lost theirs, begin on one with --keyring and --servers.
+server needs the root secret, and one of a running cluster a token. The secret is taken from
+--root-secret-file, a restored /etc/ashlar or AWS_SECRET_ACCESS_KEY, or else asked for. A copy of
+the keyring works too. If all servers of a cluster have lost theirs, begin on one with --servers.
 
 --start-over says what would be lost, and prints a NAME. With --accept-erasure NAME, it removes the
 installation and makes its disks blank. It does not overwrite the objects' bytes.`,
@@ -55,7 +56,7 @@ installation and makes its disks blank. It does not overwrite the objects' bytes
   ashlar setup --disk /srv/ashlar
   ashlar setup --servers 3
   ashlar setup --join-file -
-  ashlar setup --recover --keyring /root/keyring
+  ashlar setup --recover
   ashlar setup --yes --json --disk /dev/sdb --disk /dev/sdc`,
 		Args: exactArgs(0, "no arguments: pass a token with --join-file, and disks with --disk"),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
@@ -86,6 +87,7 @@ installation and makes its disks blank. It does not overwrite the objects' bytes
 				}
 				return confirm(cmd.Context(), in, progress, "Continue?", "nothing was changed")
 			}
+			o.AskSecret = secretAsker(cmd, in, progress)
 			if tokenFile != "" {
 				if o.Join, err = readToken(cmd.Context(), tokenFile, in, progress); err != nil {
 					return err
@@ -112,7 +114,8 @@ installation and makes its disks blank. It does not overwrite the objects' bytes
 	f.StringVar(&tokenFile, "join-file", "", "join the cluster whose token is in this `FILE`; - reads standard input")
 	f.StringVar(&o.Join, "join", "", "like --join-file, but with the `TOKEN` itself, which other local users can see")
 	f.BoolVar(&o.Recover, "recover", false, "bring back a server that has lost its system disk")
-	f.StringVar(&o.Keyring, "keyring", "", "with --recover: `FILE` with a copy of the keyring (default: that in /etc/ashlar)")
+	f.StringVar(&o.Keyring, "keyring", "", "with --recover: `FILE` with a copy of the keyring (default: that in /etc/ashlar, or on the data disks)")
+	f.BoolVar(&o.KeyringOffDisks, "keyring-off-disks", false, "keep the keyring off the data disks, so that a recovery needs your own copy")
 	f.BoolVar(&o.AcceptDataLoss, "accept-data-loss", false, "with --recover: continue despite the losses that the findings list")
 	f.BoolVar(&o.AcceptMissingKeys, "accept-missing-keys", false, "with --recover: continue although the keyring does not open everything")
 	f.BoolVar(&startOver, "start-over", false, "remove this installation, after saying what is lost")

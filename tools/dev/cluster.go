@@ -352,6 +352,7 @@ func (c *Cluster) readKeys() error {
 	}
 	if err == nil {
 		c.keys.Self.Name = "dev"
+		c.keys.SetSecret(context.Background(), keyring.Secret{Value: c.cfg.SecretKey, RootAccessKey: c.cfg.AccessKey})
 	}
 	return err
 }
@@ -370,7 +371,7 @@ func (c *Cluster) serve(run context.Context) {
 		if err := s3gw.Run(serving, c.doors, c.place.Map, c.registry, s3gw.Options{
 			Credentials: accounts, ObjectOwnership: c.cfg.ObjectOwnership, Answers: c.cfg.Answers, Region: c.cfg.Region, AnyRegion: c.cfg.AnyRegion, SignatureV2: c.cfg.SignatureV2,
 			DefaultEncryption: c.cfg.DefaultEncryption, CompressNewBuckets: c.cfg.Compress, Console: c.console, ConsoleMode: c.cfg.ConsoleMode, Cluster: gatewayQuorum{c.place, c.collector}, Splits: c.place, Replication: c.remotes,
-			HostID: "dev", Metrics: all, Log: c.log, Keys: c.keys, Keyring: c.keys, LifecycleDay: c.cfg.LifecycleDay, PartitionBytes: c.cfg.PartitionBytes, Capacity: c.place.Capacity, Disturbances: c.place.Disturbances,
+			HostID: "dev", Metrics: all, Log: c.log, Keys: c.keys, Keyring: c.keys, SetDiskKeys: c.collector.SetDiskKeys, LifecycleDay: c.cfg.LifecycleDay, PartitionBytes: c.cfg.PartitionBytes, Capacity: c.place.Capacity, Disturbances: c.place.Disturbances,
 			WebsiteDomains: []string{websiteDomain}, Targets: c.cfg.targets(), Issuers: c.cfg.OIDCIssuers, TrustedProxies: c.cfg.proxies(), ReportJobs: c.collector.ReportFailingJob, ReportSite: c.collector.ReportSite,
 			Limits: s3gw.Limits{ShutdownDelay: c.cfg.ShutdownDelay, ShutdownGrace: max(c.cfg.ShutdownGrace, 1)}, // zero is the default of Limits
 		}); err != nil {

@@ -26,9 +26,7 @@ import (
 const (
 	// Sealed.By is byFallback followed by the key's id. That cannot be the name of a keyring's key, which
 	// has no space.
-	byFallback = "fallback "
-	// wrapRounds slows down guessing the root secret from a disk.
-	wrapRounds         = 600_000
+	byFallback         = "fallback "
 	fallbackCheckEvery = time.Minute
 	// levelWait is more than the feature level needs to rise after the last service has started.
 	levelWait = 8 * time.Second
@@ -116,19 +114,19 @@ func (d *Directory) storeFallback(ctx context.Context, id string, key sse.Key, w
 
 func wrap(key sse.Key, id, root string) (*FallbackKey, error) {
 	salt := sse.NewSalt()
-	with, err := kdf.PBKDF2(root, salt, wrapRounds)
+	with, err := kdf.FromRootSecret(root, salt)
 	if err != nil {
 		return nil, err
 	}
-	return &FallbackKey{Format: format, Salt: salt, Value: sse.SealKey(sse.Key(with), key, boundTo(byFallback+id))}, nil
+	return &FallbackKey{Format: format, Salt: salt, Value: sse.SealKey(with, key, boundTo(byFallback+id))}, nil
 }
 
 func unwrap(wrapped *FallbackKey, id, root string) (sse.Key, error) {
-	with, err := kdf.PBKDF2(root, wrapped.Salt, wrapRounds)
+	with, err := kdf.FromRootSecret(root, wrapped.Salt)
 	if err != nil {
 		return sse.Key{}, err
 	}
-	return sse.OpenKey(sse.Key(with), wrapped.Value, boundTo(byFallback+id))
+	return sse.OpenKey(with, wrapped.Value, boundTo(byFallback+id))
 }
 
 // readFallback remembers the key of the row outside the journal, and reports whether there is one.

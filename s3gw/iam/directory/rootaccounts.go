@@ -211,7 +211,7 @@ func (d *Directory) hashOfRoot(id, secret string) (uint32, error) {
 	if hash, known := d.rootHashes.Load([2]string{salt, secret}); known {
 		return hash.(uint32), nil
 	}
-	sum, err := kdf.PBKDF2(secret, []byte(salt), wrapRounds)
+	sum, err := kdf.PBKDF2(secret, []byte(salt), kdf.RootRounds)
 	if err != nil {
 		return 0, err
 	}

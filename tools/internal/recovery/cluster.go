@@ -47,6 +47,9 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 	defer r.out().Clear()
 	ctx, release := context.WithCancel(ctx)
 	defer release()
+	if err := r.unlock(ctx, nil); err != nil {
+		return err
+	}
 	f, set, err := r.gather(ctx)
 	if err == nil && r.CheckMap != nil {
 		err = r.CheckMap(f.Map)
@@ -99,9 +102,9 @@ func (r *Run) Prepare(ctx context.Context) (err error) {
 	case err != nil:
 		return err
 	case len(problems) > 0 && !r.AcceptMissingKeys && r.Keyring == nil:
-		return reject("nothing was changed, because the cluster has encrypted data and no keyring was found.\nName it with --keyring, or continue with --accept-missing-keys")
+		return reject("nothing was changed, because the cluster has encrypted data and no keyring was found.\nRun `ashlar keyring recover`, name it with --keyring, or continue with --accept-missing-keys")
 	case len(problems) > 0 && !r.AcceptMissingKeys:
-		return reject("nothing was changed, because %s.\nIt is wrong or incomplete. Name the cluster's keyring with --keyring, or continue with --accept-missing-keys",
+		return reject("nothing was changed, because %s.\nIt is wrong or incomplete. Run `ashlar keyring recover`, name the cluster's keyring with --keyring, or continue with --accept-missing-keys",
 			strings.Join(problems, "; "))
 	case keys.opened > 0:
 		r.say("The keyring opens %d sealed keys.", keys.opened)

@@ -187,7 +187,7 @@ func (r *Run) conclude(rep *Report, st health.Status, keyringProblem string) (_ 
 	return Intact, next
 }
 
-const adviceOnKeyring = "put this cluster's newest keyring back, or name it with --keyring; if the keys are lost, delete the objects that need them"
+const adviceOnKeyring = "put this cluster's newest keyring back, which `ashlar keyring recover` does with the root secret, or name it with --keyring; if the keys are lost, delete the objects that need them"
 
 // keyringFirst returns what must precede other advice, because a gateway that lacks a key rejects writes.
 func (r *Run) keyringFirst(st health.Status, keyringProblem string) string {

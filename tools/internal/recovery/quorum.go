@@ -34,6 +34,9 @@ func (r *Run) Quorum(ctx context.Context, daemons []string, fromDisks bool) erro
 	case !fromDisks:
 		m, err = r.newestOfHosts(ctx, daemons)
 	default:
+		if err := r.unlock(ctx, nil); err != nil {
+			return err
+		}
 		var f *Findings
 		if f, _, err = r.gather(ctx); err == nil {
 			m = f.Map

@@ -18,6 +18,7 @@ import (
 	"ashlar/placement/topology"
 	secure "ashlar/placement/wire"
 	"ashlar/s3gw/keyring"
+	"ashlar/s3gw/store"
 	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/recovery/journalread"
 )
@@ -37,6 +38,9 @@ type Run struct {
 	Cluster string
 	// Keyring is checked against the rows; nil if there is none.
 	Keyring *keyring.Ring
+	// Secret and Vault may open the keys on the data disks if the keyring does not. Both are optional.
+	Secret string
+	Vault  store.Keys
 	// NamesKey decrypts the journal and the owners of pieces. It is nil if the disks have no sealed keys.
 	NamesKey []byte
 	// KeyringMissing says that this server's gateway names a keyring file that does not exist.
@@ -133,6 +137,11 @@ func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, er
 	}
 	if err := r.checkSavedRows(m); err != nil {
 		return nil, err
+	}
+	if m.Laid() { // otherwise Prepare does it
+		if err := r.unlock(ctx, m); err != nil {
+			return nil, err
+		}
 	}
 	r.status = func() (health.Status, error) { return r.Place.Status(ctx) }
 	switch last := r.load(m); {

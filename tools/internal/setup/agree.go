@@ -110,7 +110,7 @@ func (r *Installer) agreeFirst(ctx context.Context) (err error) {
 	rec.First, rec.Member, rec.Zone, rec.Members = true, true, cmp.Or(o.Zone, "main"), []client.Member{r.Self()}
 	rec.Plan = Plan{
 		Cluster: cmp.Or(o.Cluster, "main"), Zone: rec.Zone, Servers: servers, Members: s.members(),
-		Large: code, Small: s.Small(), DisksNeeded: s.DisksNeeded(code),
+		Large: code, Small: s.Small(), DisksNeeded: s.DisksNeeded(code), KeyringOffDisks: o.KeyringOffDisks,
 	}
 	r.Say("Cluster       %s, with %s (--servers)", rec.Plan.Cluster, ui.Count(servers, "server"))
 	r.Say("Erasure code  %v (--code): %d %% of the raw capacity is usable. `ashlar class set` changes it later.", code, usablePercent(code))
@@ -170,6 +170,8 @@ func (r *Installer) FirstSecrets() (s secrets, err error) {
 	switch {
 	case r.Options.NoRootSecret:
 		s.RootSecret = ""
+	case r.Options.rootSecret != "":
+		s.RootSecret = r.Options.rootSecret
 	case r.Options.RootSecretFile == "" && errors.Is(err, fs.ErrNotExist):
 		s.RootSecret = fmt.Sprintf("%x", random(20))
 	case err != nil:

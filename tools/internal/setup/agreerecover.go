@@ -29,11 +29,11 @@ import (
 	"ashlar/tools/settings"
 )
 
-const recoverCommands = "`ashlar setup --recover --keyring FILE` brings back a single server, and `ashlar setup --recover --join-file -` one of a running cluster: see docs/tasks/recovery.md"
+const recoverCommands = "`ashlar setup --recover` brings back a single server, and `ashlar setup --recover --join-file -` one of a running cluster: see docs/tasks/recovery.md"
 
 // AdviseRecovery returns the command that this server needs before its services can start, or nil.
 func AdviseRecovery(configDir, stateDir string) *recovery.Advice {
-	const next = "`ashlar setup --recover --keyring FILE` for a single server; add `--servers N` if all N servers of a cluster are lost; " +
+	const next = "`ashlar setup --recover` with the root secret for a single server; add `--servers N` if all N servers of a cluster are lost; " +
 		"`ashlar setup --recover --join-file -` if the others run"
 	r := &Installer{Machine: &Machine{ConfigDir: configDir, StateDir: stateDir}}
 	var err error
@@ -207,20 +207,22 @@ func (r *Installer) agreeToRebuild(ctx context.Context, disks []diskmgr.Found, g
 	if err := r.chooseFirstAddress(s.Servers); err != nil {
 		return err
 	}
-	path := cmp.Or(o.Keyring, gateway.KeyringFile, r.ConfigPath(KeyringFile))
-	if o.Keyring == "" && !Exists(path) {
-		return invalid("the keyring is missing: %s", recoverCommands)
-	}
-	ring, text, err := ReadKeyring(path)
-	if err != nil {
-		return invalid("--keyring: %w", err)
-	}
-	if !ring.Seals(store.SSES3) {
-		return invalid("%s has no sse-s3 key: name the cluster's keyring with --keyring, or run `ashlar keyring add --keyring %[1]s`", path)
-	}
 	o.RootAccessKey = cmp.Or(o.RootAccessKey, gateway.RootAccessKey)
 	if o.RootSecretFile == "" && Exists(gateway.RootSecretFile) {
 		o.RootSecretFile = gateway.RootSecretFile
+	}
+	sealed, err := recovery.FindKeys(ctx, r.configuredDisks(linkDir), disks[0].Label.Cluster.String())
+	if err != nil {
+		return err
+	}
+	path := cmp.Or(o.Keyring, gateway.KeyringFile, r.ConfigPath(KeyringFile))
+	text, err := r.recoveredKeyring(ctx, path, sealed)
+	if err != nil {
+		return err
+	}
+	ring, err := keyring.Parse(text)
+	if err != nil || !ring.Seals(store.SSES3) {
+		return invalid("%s has no sse-s3 key: name the cluster's keyring with --keyring, or run `ashlar keyring add --keyring %[1]s`", path)
 	}
 	keys, err := r.FirstSecrets()
 	if err != nil {
@@ -230,16 +232,16 @@ func (r *Installer) agreeToRebuild(ctx context.Context, disks []diskmgr.Found, g
 	rec.First, rec.Member, rec.Zone, rec.Members = true, true, cmp.Or(o.Zone, "main"), []client.Member{r.Self()}
 	rec.Plan = Plan{
 		Cluster: cmp.Or(disks[0].Label.ClusterName, "main"), ID: disks[0].Label.Cluster, Zone: rec.Zone, Servers: s.Servers, Members: s.members(),
-		Large: s.Propose(), Small: s.Small(), Recovering: true,
+		Large: s.Propose(), Small: s.Small(), Recovering: true, KeyringOffDisks: o.KeyringOffDisks || sealed != nil && !sealed.HasKeyring,
 	}
 	if s.Servers == 1 {
-		if err := r.readJournal(ctx, ring); err != nil {
+		if err := r.readJournal(ctx, ring, keys.RootSecret); err != nil {
 			return err
 		}
 	}
 	rec.Plan.DisksNeeded = s.DisksNeeded(rec.Plan.Large)
 	r.Say("Cluster       %s, recovered from the disks of %s (--servers)", rec.Plan.Cluster, ui.Count(s.Servers, "server"))
-	if o.RootSecretFile == "" && !Exists(r.ConfigPath(SecretFile)) {
+	if o.RootSecretFile == "" && o.rootSecret == "" && !Exists(r.ConfigPath(SecretFile)) {
 		r.Say("Root key      %s gets a new secret (--root-secret-file). Other access keys stay.", keys.RootAccessKey)
 	}
 	if err := r.confirm(); err != nil {
@@ -248,8 +250,8 @@ func (r *Installer) agreeToRebuild(ctx context.Context, disks []diskmgr.Found, g
 	return r.CreateCA(keys)
 }
 
-func (r *Installer) readJournal(ctx context.Context, ring *keyring.Ring) error {
-	r.rebuild = r.newRebuild(ring, r.configuredDisks(linkDir))
+func (r *Installer) readJournal(ctx context.Context, ring *keyring.Ring, secret string) error {
+	r.rebuild = r.newRebuild(ring, secret, r.configuredDisks(linkDir))
 	var found *topology.Map
 	r.rebuild.CheckMap = func(m *topology.Map) error {
 		found = m

@@ -91,7 +91,7 @@ func (s Shape) Survives(code ashlar.Code) string {
 	case s.SurvivesServer(code):
 		text += " or of any 1 server; writes stop while a server is down"
 	case s.Servers == 1:
-		text += "; a lost system disk needs `ashlar setup --recover` and the keyring"
+		text += "; a lost system disk needs `ashlar setup --recover` and the root secret"
 	default:
 		text += ", but not of a server: all must be running"
 	}

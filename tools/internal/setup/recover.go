@@ -18,6 +18,7 @@ import (
 	"ashlar/placement/wire"
 	"ashlar/s3gw"
 	"ashlar/s3gw/keyring"
+	"ashlar/s3gw/textfile"
 	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/settings"
@@ -93,9 +94,9 @@ func (r *Installer) replaceSaved(ctx context.Context) error {
 	return nil
 }
 
-func (r *Installer) newRebuild(ring *keyring.Ring, devices []string) *recovery.Run {
+func (r *Installer) newRebuild(ring *keyring.Ring, secret string, devices []string) *recovery.Run {
 	return &recovery.Run{
-		Devices: devices, Cluster: r.Record.Plan.ID.String(), Keyring: ring, WorkDir: r.StatePath(workDir), Out: r.Out,
+		Devices: devices, Cluster: r.Record.Plan.ID.String(), Keyring: ring, Secret: secret, WorkDir: r.StatePath(workDir), Out: r.Out,
 		AcceptDataLoss: r.Options.AcceptDataLoss, AcceptMissingKeys: r.Options.AcceptMissingKeys, CheckMap: checkStopped,
 	}
 }
@@ -236,7 +237,8 @@ func (r *Installer) rebuildMetadata(parent context.Context, cfg *daemon.Config) 
 		if err != nil {
 			return err
 		}
-		b = r.newRebuild(ring, cfg.Disks)
+		secret, _ := textfile.Secret(r.ConfigPath(SecretFile)) // the keyring usually opens the disks
+		b = r.newRebuild(ring, secret, cfg.Disks)
 	}
 	if b.Identity, err = wire.OpenRenewable(r.ConfigPath(OperatorDir), "", wire.RoleOperator, nil); err != nil {
 		return err

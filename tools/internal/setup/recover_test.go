@@ -145,8 +145,8 @@ func TestRecoverOneServer(t *testing.T) {
 	saved := s.loseSystemDisk(t)
 	s.files = append(s.files, filepath.Join(filepath.Dir(s.files[0]), "blank.disk"))
 	check(t, blockdev.Create(s.files[2], 64*ashlar.MiB, true))
-	s.rejects(t, Options{}, "ashlar setup --recover --keyring FILE")
-	s.advises(t, "ashlar setup --recover --keyring FILE")
+	s.rejects(t, Options{}, "`ashlar setup --recover`")
+	s.advises(t, "`ashlar setup --recover`")
 	_, err := s.run(t, Options{Recover: true, Keyring: wrongKeyring(t)})
 	if rejection := recovery.Refusal(""); !errors.As(err, &rejection) || !IsEmpty(s.ConfigDir) || !IsEmpty(s.StateDir) {
 		t.Fatalf("a wrong keyring: %v", err)
@@ -198,6 +198,62 @@ func TestRecoverOneServer(t *testing.T) {
 	s.s3(t, s.must(t, recovering), http.MethodGet, "photos/a")
 	if s.file(t, KeyringFile) != newer {
 		t.Error("an older keyring has replaced a newer one")
+	}
+}
+
+func TestRecoverWithOnlyTheRootSecret(t *testing.T) {
+	startsServices(t)
+	s := newServer(t, "a", 2)
+	s.withGateway = true
+	res := s.must(t, Options{RootAccessKey: "OWNER"})
+	s.s3(t, res, http.MethodPut, "photos")
+	s.s3(t, res, http.MethodPut, "photos/a")
+	older := filepath.Join(t.TempDir(), "older")
+	check(t, os.WriteFile(older, []byte(s.file(t, KeyringFile)), 0o600))
+
+	first, rotated := res.SecretKey, s.file(t, KeyringFile)+newKeyLine(t, "second")
+	res.SecretKey = "the second root secret"
+	s.kill()
+	check(t, errors.Join(os.WriteFile(s.ConfigPath(KeyringFile), []byte(rotated), 0o640), os.WriteFile(s.ConfigPath(SecretFile), []byte(res.SecretKey), 0o640)))
+	s.must(t, Options{})
+	s.s3(t, res, http.MethodPut, "photos/b")
+	s.loseSystemDisk(t)
+
+	typing := func(secret string) Options {
+		return Options{Recover: true, AskSecret: func(context.Context) (string, error) { return secret, nil }}
+	}
+	s.rejects(t, typing(""), "needs the root secret")
+	s.rejects(t, typing(first), "this secret does not open")
+	if !IsEmpty(s.ConfigDir) || !IsEmpty(s.StateDir) {
+		t.Fatal("a rejected recovery has left files")
+	}
+	again := s.must(t, typing(res.SecretKey))
+	if again.AccessKey != "OWNER" || again.SecretKey != res.SecretKey || s.file(t, KeyringFile) != rotated {
+		t.Errorf("the root key or the keyring has changed: %+v", again)
+	}
+	s.s3(t, res, http.MethodGet, "photos/a")
+	s.s3(t, res, http.MethodGet, "photos/b")
+
+	secret := filepath.Join(s.loseSystemDisk(t), SecretFile)
+	s.must(t, Options{Recover: true, Keyring: older, RootSecretFile: secret})
+	if s.file(t, KeyringFile) != rotated {
+		t.Error("an older copy has replaced the keyring of the disks")
+	}
+}
+
+func TestKeyringOffTheDisksStaysOff(t *testing.T) {
+	startsServices(t)
+	s := newServer(t, "a", 1)
+	s.withGateway = true
+	res := s.must(t, Options{KeyringOffDisks: true})
+	s.s3(t, res, http.MethodPut, "photos")
+	s.s3(t, res, http.MethodPut, "photos/a")
+	saved := s.loseSystemDisk(t)
+	s.rejects(t, Options{Recover: true, RootSecretFile: filepath.Join(saved, SecretFile)}, "kept off the data disks")
+	res = s.must(t, Options{Recover: true, Keyring: filepath.Join(saved, KeyringFile)})
+	s.s3(t, res, http.MethodGet, "photos/a")
+	if found, err := recovery.FindKeys(t.Context(), s.files, ""); err != nil || found.HasKeyring || res.KeyringOnDisks {
+		t.Errorf("after the recovery, the disks have the keyring: %v", err)
 	}
 }
 
@@ -275,7 +331,7 @@ func TestRecoverAllServers(t *testing.T) {
 	go func() {
 		var err error
 		res, err = Run(ctx, &a.Machine, Options{
-			Recover: true, Keyring: filepath.Join(saved, KeyringFile), Servers: 2, Address: a.address, Listen: a.address + ":27900", TLSListen: a.address + ":27943",
+			Recover: true, RootSecretFile: filepath.Join(saved, SecretFile), Servers: 2, Address: a.address, Listen: a.address + ":27900", TLSListen: a.address + ":27943",
 			Disks: a.files, Confirm: func() error { return nil },
 		}, printed)
 		ended <- err

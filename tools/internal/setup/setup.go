@@ -59,10 +59,17 @@ type Options struct {
 	Keyring                           string
 	AcceptDataLoss, AcceptMissingKeys bool
 
+	// AskSecret, if set, asks for the root secret, which opens the keyring on the data disks.
+	AskSecret func(context.Context) (string, error)
+	// KeyringOffDisks is for the first server.
+	KeyringOffDisks bool
+
 	// Confirm is called after a proposal was written. An error ends the setup.
 	Confirm func() error
 
 	NoRootSecret bool // a container keeps it in memory
+	// rootSecret has opened the keyring on the data disks, and was in no file.
+	rootSecret string
 }
 
 // Result is what the operator needs afterwards.
@@ -71,6 +78,8 @@ type Result struct {
 	AccessKey string `json:"access_key"`
 	SecretKey string `json:"secret_key"`
 	Keyring   string `json:"keyring_file"`
+	// KeyringOnDisks says that SecretKey opens the keyring on the data disks.
+	KeyringOnDisks bool `json:"keyring_on_disks"`
 	// CAFile has CACertificate, and TrustCommand stores it on another machine. They are empty unless
 	// the endpoint uses the cluster's own CA.
 	CAFile        string `json:"ca_file,omitempty"`

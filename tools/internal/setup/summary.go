@@ -44,6 +44,7 @@ func (r *Installer) summarize(ctx context.Context) (err error) {
 		res.Endpoint = Endpoint("https", gateway.TLSListen, certified)
 	}
 	res.Console, res.tunnel = r.consoleURL(&gateway, certified)
+	res.KeyringOnDisks = gateway.KeepsKeyringOnDisks() && gateway.RecoverySecretFile == ""
 	res.SecretKey, _ = textfile.Secret(gateway.RootSecretFile) // it may be a credential of the service by now
 	if res.status, err = r.status(ctx); err != nil {
 		return err
@@ -135,7 +136,9 @@ func (res *Result) Render(w io.Writer) error {
 	if res.alertsOff {
 		fmt.Fprintln(&b, alerts.Off)
 	}
-	if res.Keyring != "" {
+	if res.KeyringOnDisks {
+		fmt.Fprintln(&b, "Keep the root secret outside this server: it and the data disks are enough to recover everything.")
+	} else if res.Keyring != "" {
 		fmt.Fprintf(&b, "Keep a copy of %s outside the cluster: objects cannot be read without it.\n", res.Keyring)
 	}
 	for _, note := range res.Notes {

@@ -78,6 +78,8 @@ type Plan struct {
 	TLSNames []string `json:"tls_names,omitempty"`
 	// Keys identify those of the keyring.
 	Keys []keyring.Key `json:"keys,omitempty"`
+	// KeyringOffDisks: the gateways keep the keyring off the data disks.
+	KeyringOffDisks bool `json:"keyring_off_disks,omitempty"`
 	// Recovering: the quorum is new, and the cluster is recovered from the disks of Servers.
 	Recovering bool `json:"recovering,omitempty"`
 }
@@ -105,6 +107,7 @@ func (r *Installer) invite(p Plan, gateway s3gw.Config, servers int) (string, er
 		return "", err
 	}
 	p.GatewayKeys, p.Keys, p.TLSNames = r.addedGatewayKeys(), ring.Keys(), gateway.TLSNames
+	p.KeyringOffDisks = !gateway.KeepsKeyringOnDisks()
 	t := token{pki.NewToken(ca.Certificate(), ""), r.Self().RPC}
 	invitation := pki.Invitation{Until: now.Add(tokenLife), Servers: servers, Members: p.Members}
 	plain, err := json.Marshal(keys)
@@ -122,7 +125,7 @@ func (r *Installer) addedGatewayKeys() []string {
 	if text, err := os.ReadFile(r.ConfigPath("gateway.toml")); err != nil || toml.Unmarshal(text, &all) != nil {
 		return nil
 	}
-	for _, key := range strings.Fields("name listen tls-listen tls-cert-file tls-key-file tls-own-ca tls-names tls-dir placement root-access-key root-secret-file keyring-file console console-mode console-s3-url metrics-listen") {
+	for _, key := range strings.Fields("name listen tls-listen tls-cert-file tls-key-file tls-own-ca tls-names tls-dir placement root-access-key root-secret-file keyring-file keyring-on-disks console console-mode console-s3-url metrics-listen") {
 		delete(all, key)
 	}
 	return slices.Sorted(maps.Keys(all))

@@ -1,7 +1,7 @@
 // Package kdf derives keys from secrets, at a cost that slows down guessing them.
 //
 // The callers choose the salts and the costs, which are a part of their formats. This package does
-// not know what the keys protect. The directory and MinIO's admin API call it, so that tests with
+// not know what the keys protect. The keyring, the directory and MinIO's admin API call it, so that tests with
 // thousands of derivations have one place in which to lower the cost.
 package kdf
 
@@ -19,6 +19,16 @@ var weak bool
 // WeakenForTests gives all later derivations of the process the least cost. Their keys still depend
 // on the secret and the salt, but match those of no other program. Only a TestMain may call it.
 func WeakenForTests() { weak = true }
+
+// RootRounds slows down guessing the root secret from a disk. It is a part of the stored formats.
+const RootRounds = 600_000
+
+// FromRootSecret returns the key that seals other keys on the data disks.
+func FromRootSecret(secret string, salt []byte) (key [keyBytes]byte, err error) {
+	derived, err := PBKDF2(secret, salt, RootRounds)
+	copy(key[:], derived)
+	return key, err
+}
 
 // PBKDF2 returns a key of 32 bytes by PBKDF2 with HMAC-SHA-256. It fails only for arguments that
 // the FIPS 140 mode forbids.

@@ -39,6 +39,8 @@ type Config struct {
 	Accounts *iam.Static
 	Root     iam.KeyConfig
 	ReadRoot func() (iam.KeyConfig, error)
+	// ReadRecovery, if set, returns the secret that seals the keys on the data disks instead of the root secret.
+	ReadRecovery func() (string, error)
 	// HTTPS has a GetCertificate, or is nil.
 	HTTPS *tls.Config
 	Log   *slog.Logger
@@ -50,14 +52,30 @@ type Watcher struct {
 	report atomic.Pointer[health.GatewayReport]
 	// Only Run uses the rest.
 	digest, problem string
-	changing        string // what the last read found
+	changing        [2]string // the secrets that the last read found
+	sealing         keyring.Secret
 }
 
 // New returns a Watcher whose report is complete.
-func New(cfg Config) *Watcher {
-	w := &Watcher{cfg: cfg, digest: digest(cfg.Root), changing: cfg.Root.SecretKey}
+func New(ctx context.Context, cfg Config) (*Watcher, error) {
+	w := &Watcher{cfg: cfg, digest: digest(cfg.Root)}
+	sealing, err := w.readSealing(cfg.Root)
+	if err != nil {
+		return nil, err
+	}
+	w.sealing, w.changing = sealing, [2]string{cfg.Root.SecretKey, sealing.Value}
+	cfg.Keyring.SetSecret(ctx, sealing)
 	w.publish()
-	return w
+	return w, nil
+}
+
+// readSealing returns the secret that seals the keys on the data disks.
+func (w *Watcher) readSealing(root iam.KeyConfig) (keyring.Secret, error) {
+	if w.cfg.ReadRecovery == nil {
+		return keyring.Secret{Value: root.SecretKey, RootAccessKey: root.AccessKey}, nil
+	}
+	secret, err := w.cfg.ReadRecovery()
+	return keyring.Secret{Value: secret}, err
 }
 
 func digest(root iam.KeyConfig) string {
@@ -75,9 +93,9 @@ func (w *Watcher) Run(ctx context.Context, reload <-chan os.Signal) {
 		case <-ctx.Done():
 			return
 		case <-tick:
-			w.readRoot(false)
+			w.readRoot(ctx, false)
 		case <-reload:
-			w.readRoot(true)
+			w.readRoot(ctx, true)
 			if err := w.cfg.Keyring.Reload(); err != nil {
 				w.cfg.Log.Error("the keyring was not reloaded", "code", health.SecretFileProblem, "error", err)
 			}
@@ -88,10 +106,12 @@ func (w *Watcher) Run(ctx context.Context, reload <-chan os.Signal) {
 
 // readRoot accepts a new secret only after two reads with the same result, because the file may be half
 // written. A reload that was asked for does not wait.
-func (w *Watcher) readRoot(hurry bool) {
+func (w *Watcher) readRoot(ctx context.Context, hurry bool) {
 	root, err := w.cfg.ReadRoot()
-	steady := root.SecretKey == w.changing
-	w.changing = root.SecretKey
+	sealing, sealingErr := w.readSealing(root)
+	read := [2]string{root.SecretKey, sealing.Value}
+	steady := read == w.changing
+	w.changing = read
 	if !steady && !hurry {
 		return
 	}
@@ -103,6 +123,12 @@ func (w *Watcher) readRoot(hurry bool) {
 		return
 	}
 	w.problem = ""
+	if sealingErr != nil {
+		w.problem = "recovery-secret-file cannot be loaded, so it keeps the previous secret"
+	} else if sealing != w.sealing {
+		w.sealing = sealing
+		w.cfg.Keyring.SetSecret(ctx, sealing)
+	}
 	if root != w.cfg.Root {
 		w.cfg.Accounts.SetSecret(root)
 		w.cfg.Root, w.digest = root, digest(root)

@@ -120,27 +120,36 @@ func (r *Recovery) inCluster(ctx context.Context, shards []ashlar.ShardID) (*rec
 		if err := r.ownDisks(); err != nil {
 			return nil, err
 		}
-		var gateway s3gw.Config
-		if r.KeyringFile == "" {
-			if err := readIfThere("gateway", &gateway); err != nil {
-				return nil, err
-			}
-		}
-		if r.Target.IsDev() { // the server's keyring belongs to another cluster
-			gateway.KeyringFile = ""
-		}
-		if err := r.readKeyring(gateway.KeyringFile); err != nil {
+		if err := r.ownKeyring(); err != nil {
 			return nil, err
 		}
-		r.KeyringGuessed = len(r.Target.Members) > 0 && r.KeyringFile == ""
-		_, err := os.Stat(gateway.KeyringFile)
-		r.KeyringMissing = filepath.IsAbs(gateway.KeyringFile) && errors.Is(err, fs.ErrNotExist) // a credential of systemd is no path
 	}
 	return r.run(ctx, shards)
 }
 
-// readKeyring reads the file of --keyring, or else the usual one if it is there.
+// ownKeyring reads the keyring of this server's gateway, unless one was named.
+func (r *Recovery) ownKeyring() error {
+	var gateway s3gw.Config
+	if r.KeyringFile == "" {
+		if err := readIfThere("gateway", &gateway); err != nil {
+			return err
+		}
+	}
+	if r.Target.IsDev() { // the server's keyring belongs to another cluster
+		gateway.KeyringFile = ""
+	}
+	if err := r.readKeyring(gateway.KeyringFile); err != nil {
+		return err
+	}
+	r.KeyringGuessed = len(r.Target.Members) > 0 && r.KeyringFile == ""
+	_, err := os.Stat(gateway.KeyringFile)
+	r.KeyringMissing = filepath.IsAbs(gateway.KeyringFile) && errors.Is(err, fs.ErrNotExist) // a credential of systemd is no path
+	return nil
+}
+
+// readKeyring reads the file of --keyring, or else the usual one if it is there, and the other secrets.
 func (r *Recovery) readKeyring(usual string) (err error) {
+	r.findSecrets()
 	if _, err := os.Stat(usual); r.KeyringFile == "" && err != nil {
 		return nil
 	}

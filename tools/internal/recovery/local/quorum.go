@@ -1,6 +1,7 @@
 package local
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -98,7 +99,7 @@ func (r *Recovery) adoptMap(ctx context.Context, fromDisks bool) error {
 	daemons := r.Servers
 	if fromDisks {
 		r.Discover = true
-		err = r.ownDisks()
+		err = cmp.Or(r.ownDisks(), r.ownKeyring())
 	} else if len(daemons) == 0 {
 		var cfg daemon.Config
 		err = readIfThere("daemon", &cfg)

@@ -1,0 +1,69 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+
+	"ashlar/s3gw/keyring"
+	"ashlar/s3gw/textfile"
+	"ashlar/tools/internal/recovery"
+)
+
+// recoveredKeyring returns the text of the cluster's keyring: that of a file if there is one and the data disks
+// have no newer one, and otherwise theirs. The secret that opens it stays the root secret.
+func (r *Installer) recoveredKeyring(ctx context.Context, path string, sealed *recovery.DiskKeys) ([]byte, error) {
+	onDisks := sealed != nil && sealed.HasKeyring
+	var text []byte
+	switch {
+	case r.Options.Keyring != "" || Exists(path):
+		ring, given, err := ReadKeyring(path)
+		if err != nil {
+			return nil, invalid("--keyring: %w", err)
+		}
+		if text = given; !onDisks || !sealed.IsNewerThan(ring) {
+			return text, nil
+		}
+	case sealed == nil:
+		return nil, invalid("the keyring is missing, and the data disks do not have it, because version 6 or earlier has written them: name your copy with --keyring. " +
+			"If the other servers of the cluster run, use --join-file instead. See docs/tasks/recovery.md")
+	case !onDisks:
+		return nil, invalid("the keyring is missing, and was kept off the data disks: name your copy with --keyring. " +
+			"If the other servers of the cluster run, use --join-file instead. See docs/tasks/recovery.md")
+	}
+	ask := r.Options.AskSecret
+	if text != nil {
+		ask = nil
+	}
+	opened, err := r.openKeys(ctx, sealed, ask)
+	if err != nil && text != nil { // the journal shows whether the copy is enough
+		r.Say("The data disks have a newer keyring than %s. To use it, name the root secret with --root-secret-file.", path)
+		return text, nil
+	} else if err != nil {
+		return nil, err
+	}
+	r.Say("Opened the keyring on the data disks.")
+	return opened.Keyring, nil
+}
+
+// openKeys tries the secret that was named, or else that of a pasted export line, and then asks, unless ask is nil.
+func (r *Installer) openKeys(ctx context.Context, sealed *recovery.DiskKeys, ask func(context.Context) (string, error)) (opened *keyring.Opened, err error) {
+	o := &r.Options
+	var secret string
+	if file := cmp.Or(o.RootSecretFile, r.ConfigPath(SecretFile)); o.RootSecretFile != "" || Exists(file) {
+		if secret, err = textfile.Secret(file); err != nil {
+			return nil, invalid("root secret: %w", err)
+		}
+	}
+	if secret != "" {
+		opened, err = sealed.Open(secret)
+	} else {
+		secret, opened, err = sealed.OpenUnnamed(ctx, ask)
+		if err == nil && opened.RootAccessKey != "" {
+			o.rootSecret = secret
+		}
+	}
+	if err == nil {
+		o.RootAccessKey = cmp.Or(o.RootAccessKey, opened.RootAccessKey)
+	}
+	return opened, err
+}
