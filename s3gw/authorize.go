@@ -1,6 +1,7 @@
 package s3gw
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 
@@ -37,6 +38,8 @@ type right struct {
 	named bool
 	// atMinIO replaces action for policies with MinIO's rules.
 	atMinIO string
+	// deniedHop is set by judge if only a forwarding header has cost the right.
+	deniedHop *policy.Hop
 }
 
 const s3ARN = "arn:aws:s3:::"
@@ -259,6 +262,8 @@ func (c *call) demand(r *right) error {
 		return err
 	case ok:
 		return nil
+	case r.deniedHop != nil:
+		return s3.E(s3.AccessDenied, explainHop(r.deniedHop))
 	}
 	reason := c.auditLogDenial(r.action)
 	if a := c.known[r.bucket]; a != nil && a.Owner == c.who.Account.Canonical { // strangers do not learn what the bucket is
@@ -271,6 +276,14 @@ func (c *call) demand(r *right) error {
 		}
 	}
 	return s3.E(s3.AccessDenied, reason)
+}
+
+func explainHop(h *policy.Hop) string {
+	client := cmp.Or(h.Address, "an address that they do not reveal")
+	if !h.Secure {
+		client += ", unencrypted"
+	}
+	return "The request's forwarding headers say that it came through a proxy from " + client + ". Policies must allow that client too, not only the proxy."
 }
 
 // judge combines what the sender's own policies, the bucket's policy and the ACLs
@@ -294,15 +307,26 @@ func (c *call) judge(r *right) (bool, error) {
 		return false, err
 	}
 	var unknown error
-	q := policy.Request{Principal: c.who.Principal(), Action: r.action, Resource: r.resource(), Values: c.conditions(r, &unknown)}
+	q := c.question(r, &unknown)
 	q.Below, q.Named, q.MinIO = r.prefix, r.named, c.minioView(r)
-	own := c.who.Judge(&q)
-	if own == policy.Allow && c.lacksAuditName(q) {
+	for from := range q.Senders() {
+		if ok, err := c.judgeSender(r, from, &unknown); !ok {
+			r.deniedHop = from.Hop()
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// judgeSender is judge for one of the request's senders. Evaluating q can set unknown.
+func (c *call) judgeSender(r *right, q *policy.Request, unknown *error) (bool, error) {
+	own := c.who.Judge(q)
+	if own == policy.Allow && c.lacksAuditName(*q) {
 		own = policy.None
 	}
 	switch {
-	case unknown != nil:
-		return false, unknown
+	case *unknown != nil:
+		return false, *unknown
 	case c.s.onlyOperator(r.action) && (c.s.operator == "" || c.who.Account.Canonical != c.s.operator):
 		return false, nil
 	case r.bucket == "":
@@ -337,15 +361,15 @@ func (c *call) judge(r *right) (bool, error) {
 	if a.Setting(store.SettingKept) != nil { // denials do not know the copy's name, and its grants cannot be revoked
 		return home && c.who.IsFullRoot(), nil
 	}
-	said := a.policy.Evaluate(&q)
+	said := a.policy.Evaluate(q)
 	switch {
-	case unknown != nil:
-		return false, unknown
+	case *unknown != nil:
+		return false, *unknown
 	case own == policy.Deny:
 		return false, nil
 	case said == policy.Deny:
 		return home && c.who.IsFullRoot() && policyAdministration[r.action], nil
-	case a.block.Restrict && a.public && !home, said != policy.None && !c.who.Admits(&q):
+	case a.block.Restrict && a.public && !home, said != policy.None && !c.who.Admits(q):
 		said = policy.None
 	}
 	if a.ownership != s3.OwnerEnforced && aboutObject[r.action] {

@@ -52,7 +52,7 @@ func TestTrustedProxySaysWhoTheClientIs(t *testing.T) {
 		if denied(`{"Bool":{"aws:SecureTransport":"false"}}`, through("203.0.113.7", "https")) == c.trusted {
 			t.Errorf("%s: aws:SecureTransport is wrong", c.proxy)
 		}
-		if denied(`{"NotIpAddress":{"aws:SourceIp":"203.0.113.0/24"}}`, through("10.9.9.9, 203.0.113.7", "http")) == c.trusted {
+		if denied(`{"NotIpAddress":{"aws:SourceIp":"203.0.113.0/24"}}`, through("203.0.113.9, 203.0.113.7", "http")) == c.trusted {
 			t.Errorf("%s: aws:SourceIp is wrong", c.proxy)
 		}
 		key := put(merge(customerHeaders("X-Amz-", sse.NewKey()), through("203.0.113.7", "https")))

@@ -30,6 +30,11 @@ var headerKeys = map[string]string{
 // queryKeys are condition keys that are parameters of the query.
 var queryKeys = map[string]string{"s3:prefix": "prefix", "s3:delimiter": "delimiter", "s3:max-keys": "max-keys"}
 
+// question returns what policies are asked about a right. See conditions for failed.
+func (c *call) question(r *right, failed *error) policy.Request {
+	return policy.Request{Principal: c.who.Principal(), Action: r.action, Resource: r.resource(), Values: c.conditions(r, failed), Hops: c.client.Unverified}
+}
+
 // conditions returns the values of condition keys for one right. They are looked
 // up only when a policy asks for them. What could not be looked up is in failed:
 // then no policy has decided anything.

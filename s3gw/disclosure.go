@@ -126,9 +126,9 @@ func (c *call) checkDisclosures() error {
 // tags, if not nil, returns the object's tags in place of the stored ones.
 func (c *call) denies(d *disclosure, tags func() map[string]string) (bool, error) {
 	var unknown error
-	values := c.conditions(&d.right, &unknown)
-	q := policy.Request{Principal: c.who.Principal(), Action: d.action, Resource: d.resource(), Below: d.below}
-	q.MinIO = c.minioView(&d.right)
+	q := c.question(&d.right, &unknown)
+	values := q.Values
+	q.Below, q.MinIO = d.below, c.minioView(&d.right)
 	if d.below {
 		q.Resource += "/" + d.prefix
 	}

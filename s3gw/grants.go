@@ -364,7 +364,7 @@ func (c *call) locksOut(p *policy.Policy, a *access) bool {
 	}
 	r := right{action: "s3:PutBucketPolicy", bucket: c.bucket}
 	var unknown error
-	q := policy.Request{Principal: c.who.Principal(), Action: r.action, Resource: r.resource(), Values: c.conditions(&r, &unknown)}
+	q := c.question(&r, &unknown)
 	return p.Evaluate(&q) == policy.Deny || unknown != nil
 }
 

@@ -134,7 +134,7 @@ func (c *call) wouldAllow(q accesscheck.Question) (bool, error) {
 		if c.s.identities == nil || c.who.Kind == iam.Anonymous {
 			return false, nil
 		}
-		err = c.s.identities.Authorize(c.ctx, &api.Request{Sender: c.who, Service: "iam", Value: c.requestKey}, action, q.Name, q.PolicyARN)
+		err = c.s.identities.Authorize(c.ctx, &api.Request{Sender: c.who, Service: "iam", Value: c.requestKey, Hops: c.client.Unverified}, action, q.Name, q.PolicyARN)
 	} else {
 		r := right{action: actionOn(q.Action, q.Version), bucket: c.bucket, key: c.key, version: q.Version}
 		if r.action == versioned[c.route.need] {

@@ -72,7 +72,7 @@ func (c *call) explainBucketDenial(a *access, r *right) string {
 		return ""
 	}
 	var unknown error
-	q := policy.Request{Principal: c.who.Principal(), Action: r.action, Resource: r.resource(), Values: c.conditions(r, &unknown)}
+	q := c.question(r, &unknown)
 	if a.policy.Evaluate(&q) != policy.Deny || unknown != nil {
 		return ""
 	}
@@ -89,13 +89,14 @@ func (c *call) showsBucket(b *store.Bucket) bool {
 	return !c.ownBuckets || slices.ContainsFunc([]string{"s3:ListBucket", "s3:GetBucketLocation"}, func(action string) bool {
 		r := right{action: action, bucket: s3.Bucket(b.Name)}
 		var unknown error
-		values := c.conditions(&r, &unknown)
-		q := policy.Request{Principal: c.who.Principal(), Action: action, Resource: r.resource(), Values: func(key string) []string {
+		q := c.question(&r, &unknown)
+		values := q.Values
+		q.Values = func(key string) []string {
 			if v, ok := listingOfTop[key]; ok {
 				return v
 			}
 			return values(key)
-		}}
+		}
 		return c.who.Judge(&q) == policy.Allow && unknown == nil
 	})
 }

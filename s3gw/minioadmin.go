@@ -62,7 +62,7 @@ func (c *call) runAdmin() (err error) {
 		c.beginQueryAudit(found.AuditAction(), nil)
 	}
 	r := &minioadmin.Request{Route: found, Query: c.query, Token: c.header("X-Amz-Security-Token"), Verify: c.verifyAdmin, AuthorizeQuota: c.authorizeQuota,
-		Change: c.change, Request: api.Request{Sender: c.who, AccessKey: c.auth.AccessKey, Value: c.requestKey}}
+		Change: c.change, Request: api.Request{Sender: c.who, AccessKey: c.auth.AccessKey, Value: c.requestKey, Hops: c.client.Unverified}}
 	if r.Body, err = c.readAdminBody(found); err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ func (c *call) runQuery() error {
 	q := c.api
 	q.Form, q.Sender, q.AccessKey, q.Service = form, c.who, c.auth.AccessKey, c.auth.Service
 	q.Address, q.Value, q.Admitted, q.BeginChange = c.client.IP(), c.requestKey, c.admit, c.beginQueryAudit
-	q.Confidential = c.client.Confidential()
+	q.Confidential, q.Hops = c.client.Confidential(), c.client.Unverified
 	doc, err := c.s.identities.Answer(c.ctx, q)
 	if name := q.Action(); name != "" {
 		c.route = &route{op: name}

@@ -79,8 +79,8 @@ func (c *call) replicationAuthor(owner string) *replicator.Author {
 		},
 		MayWrite: func(prefix string) bool {
 			var unknown error
-			r := &right{action: "s3:ReplicateObject"}
-			q := policy.Request{Principal: c.who.Principal(), Action: r.action, Resource: s3ARN + prefix, Below: true, Values: c.conditions(r, &unknown)}
+			q := c.question(&right{action: "s3:ReplicateObject"}, &unknown)
+			q.Resource, q.Below = s3ARN+prefix, true
 			return c.who.Account.Canonical == owner && c.who.Judge(&q) == policy.Allow && unknown == nil
 		},
 	}

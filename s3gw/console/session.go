@@ -174,7 +174,7 @@ func (c *Console) decide(id *iam.Identity, r *http.Request, action, resource str
 		"aws:sourceip": client.IP(), "aws:securetransport": strconv.FormatBool(client.Secure), "aws:useragent": r.UserAgent(),
 		"aws:currenttime": now.Format(time.RFC3339), "aws:epochtime": strconv.FormatInt(now.Unix(), 10),
 	}
-	return id.Judge(&policy.Request{Principal: id.Principal(), Action: action, Resource: resource,
+	return id.Judge(&policy.Request{Principal: id.Principal(), Action: action, Resource: resource, Hops: client.Unverified,
 		Values: func(key string) []string {
 			if v := about[key]; v != "" {
 				return []string{v}

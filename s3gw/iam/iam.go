@@ -194,6 +194,9 @@ func (id *Identity) Judge(r *policy.Request) policy.Decision {
 	if id.Kind == Anonymous {
 		return policy.None
 	}
+	if len(r.Hops) > 0 { // one policy may allow the proxy, and another its client
+		return r.Strictest(id.Judge)
+	}
 	own := evaluate(id.Policies, granting(r))
 	if id.Kind == Root {
 		own = max(own, policy.Allow)

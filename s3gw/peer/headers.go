@@ -11,6 +11,7 @@ import (
 // hop is what a proxy reports about the sender from which it got a request.
 type hop struct {
 	address netip.AddrPort // not valid: the proxy did not know or say it
+	named   bool           // it said something for the address, even if that is none
 	scheme  string         // empty: it did not say
 }
 
@@ -53,15 +54,20 @@ func hopsOf(h http.Header) []hop {
 	if len(addresses) == 0 && len(schemes) == 0 {
 		return forwarded(h["Forwarded"])
 	}
-	hops := make([]hop, max(1, len(addresses)))
+	hops := pair(addresses, schemes)
+	return hops[len(hops)-max(1, len(addresses)):]
+}
+
+// pair gives each address its scheme, the nearest last. Some proxies add to a list, and others
+// hand on what the first one said, so the first value of the shorter list is repeated.
+func pair(addresses, schemes []string) []hop {
+	hops := make([]hop, max(len(addresses), len(schemes)))
 	for i := range hops {
-		if i < len(addresses) {
-			hops[i].address = parseAddress(addresses[i])
+		if len(addresses) > 0 {
+			hops[i].address, hops[i].named = parseAddress(addresses[max(0, len(addresses)-len(hops)+i)]), true
 		}
-		// Some proxies add to the list of schemes, others hand on what the first one said.
 		if len(schemes) > 0 {
-			at := len(schemes) - len(hops) + i
-			hops[i].scheme = schemes[max(0, at)]
+			hops[i].scheme = schemes[max(0, len(schemes)-len(hops)+i)]
 		}
 	}
 	return hops
@@ -103,7 +109,7 @@ func forwarded(lines []string) (hops []hop) {
 			value = strings.Trim(strings.TrimSpace(value), `"`)
 			switch strings.ToLower(strings.TrimSpace(name)) {
 			case "for":
-				at.address = parseAddress(value)
+				at.address, at.named = parseAddress(value), true
 			case "proto":
 				at.scheme = value
 			}

@@ -17,12 +17,17 @@
 //
 // A client that the PROXY protocol names is treated like one that connected by itself: its headers count
 // only if it is a trusted proxy.
+//
+// Whatever else these headers say never replaces the client, but policies must allow it too: see
+// Client.Unverified.
 package peer
 
 import (
 	"crypto/tls"
 	"net/http"
 	"net/netip"
+
+	"ashlar/s3gw/policy"
 )
 
 // Client is who sent a request.
@@ -39,6 +44,8 @@ type Client struct {
 	// TLSVersion is for example 1.3, Cipher the name of the cipher suite. Both are empty
 	// if they are not known.
 	TLSVersion, Cipher string
+	// Unverified are the other senders that forwarding headers name: the client may be a proxy.
+	Unverified []policy.Hop
 }
 
 // String returns the address, with the port where that is known.
@@ -81,9 +88,10 @@ func (p Proxies) Of(r *http.Request) Client {
 	if r.TLS != nil {
 		c.Secure, c.TLSVersion, c.Cipher = true, versions[r.TLS.Version], tls.CipherSuiteName(r.TLS.CipherSuite)
 	}
-	told := false
-	if in := introductionOf(r.Context()); in != nil {
+	told, in := false, introductionOf(r.Context())
+	if in != nil {
 		if in.nameless {
+			c.Unverified = p.unverified(c, r.Header, false)
 			return c
 		}
 		c.Proxy = in.proxy
@@ -94,6 +102,7 @@ func (p Proxies) Of(r *http.Request) Client {
 	if p.Trust(c.Address) {
 		p.follow(&c, r.Header, told)
 	}
+	c.Unverified = p.unverified(c, r.Header, in != nil && !p.Trust(c.Address))
 	return c
 }
 

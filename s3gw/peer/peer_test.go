@@ -4,8 +4,11 @@ import (
 	"crypto/tls"
 	"net/http"
 	"net/netip"
+	"reflect"
 	"strings"
 	"testing"
+
+	"ashlar/s3gw/policy"
 )
 
 func proxies(t testing.TB, list ...string) Proxies {
@@ -94,8 +97,8 @@ func TestTLSOfTheProxyIsNotTheClients(t *testing.T) {
 		}
 		r.TLS = &tls.ConnectionState{Version: tls.VersionTLS13, CipherSuite: tls.TLS_AES_128_GCM_SHA256}
 		got := trusted.Of(r)
-		got.Address, got.Port, got.Proxy = netip.Addr{}, 0, netip.Addr{}
-		if got != c.want {
+		got.Address, got.Port, got.Proxy, got.Unverified = netip.Addr{}, 0, netip.Addr{}, nil
+		if !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s with %q: %+v, want %+v", c.remote, c.scheme, got, c.want)
 		}
 	}
@@ -146,4 +149,27 @@ func FuzzHeaders(f *testing.F) {
 			t.Errorf("Forwarded: %q, %v", got, got.Secure)
 		}
 	})
+}
+
+// TestProxyDoesNotLendItsTLS: the peer has TLS 1.3, and is not listed.
+func TestProxyDoesNotLendItsTLS(t *testing.T) {
+	t.Parallel()
+	for headers, want := range map[string][]policy.Hop{
+		"Accept: */*":                nil,
+		"X-Forwarded-For: 192.0.2.1": {{Address: "192.0.2.1", Secure: true, TLSVersion: "1.3"}},
+		"X-Forwarded-For: 192.0.2.1|X-Forwarded-Proto: https": {{Address: "192.0.2.1", Secure: true}},
+		"X-Forwarded-For: 192.0.2.1|X-Forwarded-Proto: ftp":   {{Address: "192.0.2.1"}},
+		"X-Real-Ip: 192.0.2.1|X-Forwarded-Proto: http":        {{Address: "10.0.0.1"}, {Address: "192.0.2.1", Secure: true, TLSVersion: "1.3"}},
+		"Forwarded: for=192.0.2.1;proto=http":                 {{Address: "192.0.2.1"}},
+		"X-Forwarded-Proto: http, https":                      {{}, {Secure: true}},
+	} {
+		r := request("10.0.0.1:1", strings.Split(headers, "|")...)
+		r.TLS = &tls.ConnectionState{Version: tls.VersionTLS13}
+		if got := Proxies(nil).Of(r).Unverified; !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: %+v, want %+v", headers, got, want)
+		}
+	}
+	if got := Proxies(nil).Of(request("10.0.0.1:1", "Forwarded: for=192.0.2.1;proto=https")).Unverified; len(got) != 1 || got[0].Secure {
+		t.Errorf("a header has claimed TLS: %+v", got)
+	}
 }

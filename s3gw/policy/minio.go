@@ -337,7 +337,7 @@ func (s *minioStatement) holds(q *minioQuestion, asMinIO bool) bool {
 		}) {
 			continue
 		}
-		if varies := q.Below && variesByObject(c.key); varies && !s.deny || !varies && !c.holds(q, asMinIO) {
+		if varies := q.varies(c.key); varies && !s.deny || !varies && !c.holds(q, asMinIO) {
 			return false
 		}
 	}

@@ -20,6 +20,7 @@
 //	explain.go    which statements apply to a request    folders.go    the folders that a policy names
 //	public.go     whether a bucket policy makes a bucket public    intersect.go    what two documents both allow
 //	minio.go      documents that keep MinIO's rules    minioconditions.go    their conditions
+//	hops.go       requests that may have come through a proxy
 //	minioforms.go what MinIO accepts in a bucket policy, and AWS does not
 package policy
 
@@ -79,6 +80,10 @@ type Request struct {
 	Literal bool
 	// MinIO concerns documents with MinIOVersion. Others only deny or exclude its admin: actions.
 	MinIO MinIOView
+	// Hops are further senders that the request must be allowed for.
+	Hops []Hop
+
+	hop *Hop // set by Senders
 }
 
 func (r *Request) values(key string) []string {
@@ -114,6 +119,9 @@ func (p *Policy) Evaluate(r *Request) Decision {
 	if p == nil {
 		return best
 	}
+	if len(r.Hops) > 0 {
+		return r.Strictest(p.Evaluate)
+	}
 	if p.observer != nil {
 		p.report(r)
 	}
@@ -148,7 +156,7 @@ func (s *statement) judge(r *Request) Decision {
 		if s.deny && !c.op.negated && r.formerly(c.key, c.holds) {
 			continue
 		}
-		if varies := r.Below && variesByObject(c.key); varies && !s.deny || !varies && !c.holds(r) {
+		if varies := r.varies(c.key); varies && !s.deny || !varies && !c.holds(r) {
 			return None
 		}
 	}

@@ -28,6 +28,7 @@ import (
 	"ashlar/s3gw/iam/oidc"
 	"ashlar/s3gw/internal/auth/signon"
 	"ashlar/s3gw/peer"
+	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
 )
 
@@ -69,6 +70,8 @@ type Request struct {
 	// Value returns the values of a condition key, given in lower case, that is about the
 	// request and not about its sender, such as aws:sourceip.
 	Value func(key string) []string
+	// Hops is policy.Request.Hops.
+	Hops []policy.Hop
 	// Admitted is called when the action was allowed and is about to run.
 	Admitted func()
 	// BeginChange, if set, is called before an action that changes something or issues credentials is

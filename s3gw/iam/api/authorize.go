@@ -49,7 +49,7 @@ func notAuthorized(who *iam.Identity, need, arn string) error {
 // question asks policies whether somebody may do something.
 func (q *query) question(who *iam.Identity, action string, on subject) *policy.Request {
 	view := policy.MinIOView{Action: q.atMinIO}
-	return &policy.Request{Principal: who.Principal(), Action: action, Resource: on.arn, MinIO: view, Values: func(key string) []string {
+	return &policy.Request{Principal: who.Principal(), Action: action, Resource: on.arn, MinIO: view, Hops: q.Hops, Values: func(key string) []string {
 		if v, has := on.values[key]; has {
 			return v
 		}

@@ -58,7 +58,7 @@ func (c *call) decide(action, arn string) policy.Decision {
 }
 
 func (c *call) decideAs(adminAction, action, arn string) policy.Decision {
-	return c.Sender.Judge(&policy.Request{Principal: c.Sender.Principal(), Action: action, Resource: arn,
+	return c.Sender.Judge(&policy.Request{Principal: c.Sender.Principal(), Action: action, Resource: arn, Hops: c.Hops,
 		MinIO: policy.MinIOView{Action: adminAction}, Values: func(key string) []string {
 			if v := c.Sender.Value(key); v != nil {
 				return v
