@@ -27,11 +27,14 @@ func keyCreateCommand() *cobra.Command {
 		Short: "Create an access key for a user or for one bucket; its secret is shown once",
 		Long: `Create an access key for a user or for one bucket. Its secret is shown once.
 
-With --bucket, the user is created if it is missing, and gains the permission to read and write
-the bucket's objects. USER defaults to BUCKET-read-write, or to BUCKET-read with --read-only. The
-permission applies to all keys of the user, and replaces that of an earlier run for this bucket.
-To choose the key's id and secret yourself, pass both --id and --secret-file. Without them, the
-command fails if the user already has two keys.`,
+With --bucket, the key can only read and write that bucket's objects, whatever else its user may
+do. USER defaults to BUCKET-read-write, or to BUCKET-read with --read-only, and is created if it is
+missing. A user who lacks the permission gets it too, but the command fails if that would widen
+another key of the user.
+
+Without --bucket, the key has all permissions of its user. To choose the key's id and secret
+yourself, pass both --id and --secret-file. Without any of these flags, the command fails if the
+user already has two keys.`,
 		Example: `  ashlar key create ann
   ashlar key create --bucket photos --read-only
   ashlar key create ann --id gallery --secret-file gallery.secret`,
@@ -53,45 +56,41 @@ command fails if the user already has two keys.`,
 			return nil, exit.With(exit.Usage, err)
 		}
 		user := strings.Join(args, "")
-		if bucket != "" {
-			gateway, name, err := where.bucketClient(bucket)
-			if err != nil {
-				return nil, err
+		var key *identity.Key
+		switch {
+		case bucket != "":
+			access := identity.BucketAccess{Bucket: bucketNamed(bucket), ReadOnly: readOnly}
+			if err = where.checkBucket(ctx, bucket); err == nil {
+				key, err = c.CreateBucketKey(ctx, user, access, id, secret)
 			}
-			// A caller may manage users without seeing the bucket.
-			if e, ok := errors.AsType[*signed.Error](gateway.Do(ctx, http.MethodHead, name, nil)); ok && e.Status == http.StatusNotFound {
-				return nil, fmt.Errorf("there is no bucket %s: `ashlar bucket create %[1]s` creates it", name)
-			}
-			if user, err = c.GrantBucket(ctx, user, name, readOnly); err != nil {
-				return nil, err
-			}
+		case id != "":
+			key, err = c.ImportKey(ctx, user, identity.ImportedKey{ID: id, Secret: secret})
+		default:
+			key, err = c.CreateKey(ctx, user)
 		}
-		key, err := createKey(ctx, c, user, id, secret)
-		if err != nil && bucket != "" {
-			access := "read and write"
-			if readOnly {
-				access = "read"
-			}
-			return nil, fmt.Errorf("%w\nThe permission to %s the bucket %s is already set, and applies to any existing keys of %s",
-				err, access, bucketNamed(bucket), user)
+		if id != "" {
+			return givenKey{key}, err
 		}
 		return key, err
 	})
 	f := cmd.Flags()
-	f.StringVar(&bucket, "bucket", "", "permit reading and writing the objects of this bucket")
-	f.BoolVar(&readOnly, "read-only", false, "permit only reading the bucket")
+	f.StringVar(&bucket, "bucket", "", "limit the key to reading and writing the objects of this bucket")
+	f.BoolVar(&readOnly, "read-only", false, "limit the key to reading the bucket")
 	f.StringVar(&id, "id", "", "id of the new access key (default: generated)")
 	f.StringVar(&secretFile, "secret-file", "", "`FILE` with the secret of the new access key; - is standard input")
 	return cmd
 }
 
-// createKey has the gateway generate the key if id is empty.
-func createKey(ctx context.Context, c *identity.Client, user, id, secret string) (rendered, error) {
-	if id == "" {
-		return c.CreateKey(ctx, user)
+// checkBucket fails only for a bucket that is known to be missing: a caller may manage users without seeing it.
+func (e *endpointFlags) checkBucket(ctx context.Context, bucket string) error {
+	gateway, name, err := e.bucketClient(bucket)
+	if err != nil {
+		return err
 	}
-	key, err := c.ImportKey(ctx, user, identity.ImportedKey{ID: id, Secret: secret})
-	return givenKey{key}, err
+	if e, ok := errors.AsType[*signed.Error](gateway.Do(ctx, http.MethodHead, name, nil)); ok && e.Status == http.StatusNotFound {
+		return fmt.Errorf("there is no bucket %s: `ashlar bucket create %[1]s` creates it", name)
+	}
+	return nil
 }
 
 func readGivenSecret(stdin io.Reader, path string) (string, error) {

@@ -3,7 +3,6 @@ package identity
 import (
 	"cmp"
 	"context"
-	"errors"
 	"io"
 
 	"golang.org/x/sync/errgroup"
@@ -47,7 +46,7 @@ func (c *Client) ListAllKeys(ctx context.Context) (*AllKeys, error) {
 	for i, u := range list.Users {
 		group.Go(func() (err error) {
 			each[i], err = c.ListKeys(ctx, u.Name)
-			if e, ok := errors.AsType[*Error](err); ok && e.Code == "NoSuchEntity" { // deleted meanwhile
+			if hasCode(err, "NoSuchEntity") { // deleted meanwhile
 				return nil
 			}
 			return err

@@ -22,7 +22,8 @@ func start(t *testing.T) *Client {
 	if err != nil {
 		t.Fatal(err)
 	}
-	backend := store.New(rows, nil, func() *topology.Map { return nil }, store.Options{})
+	m := &topology.Map{Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 4), Settings: topology.Settings{BucketShards: 1}}
+	backend := store.New(rows, nil, func() *topology.Map { return m }, store.Options{})
 	t.Cleanup(backend.Close)
 	server := httptest.NewServer(s3gw.New(s3gw.Options{Backend: backend, Credentials: directory.New(rows, accounts, directory.Options{})}).Handler())
 	t.Cleanup(server.Close)
