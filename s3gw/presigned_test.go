@@ -28,6 +28,7 @@ type presignedURL struct {
 	names        string      // how they are named, if otherwise
 	sent         [][2]string // headers of the user
 	body         string
+	payload      string // the digest that is signed, if any
 }
 
 // follow signs a presigned URL and uses it.
@@ -49,7 +50,7 @@ func (g *gateway) follow(t *testing.T, l presignedURL) answer {
 		q.Set(name, value)
 	}
 	raw := strings.ReplaceAll(q.Encode(), "+", "%20")
-	sum := sha256.Sum256([]byte(strings.Join([]string{l.method, l.path, raw, headers, names, unsigned}, "\n")))
+	sum := sha256.Sum256([]byte(strings.Join([]string{l.method, l.path, raw, headers, names, cmp.Or(l.payload, unsigned)}, "\n")))
 	key := []byte("AWS4" + testSecret)
 	for _, part := range strings.Split(scope, "/") {
 		key = testMAC(key, part)
@@ -97,6 +98,41 @@ func TestChecksumOfNoBody(t *testing.T) {
 			g.follow(t, presignedURL{method: "PUT", path: "/bucket/k", query: "x-amz-sdk-checksum-algorithm=CRC32", signed: pair, sent: pair, body: body}).
 				want(t, status, code)
 		}
+	}
+}
+
+// TestDigestInQueryBindsTheContent: only the content that the signer described is stored.
+func TestDigestInQueryBindsTheContent(t *testing.T) {
+	g := startReal(t, "bucket")
+	id, err := g.server.backendFor(nil, nil).CreateUpload(t.Context(), &store.Upload{Bucket: "bucket", Key: "k"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const body = "signed"
+	queries := []string{"Content-MD5=" + url.QueryEscape(md5Base64(body))}
+	for _, a := range s3.Algorithms {
+		h := a.New()
+		io.WriteString(h, body)
+		query := strings.ToLower(a.Header) + "=" + url.QueryEscape(s3.FormatChecksum(&store.Checksum{Value: h.Sum(nil)}))
+		queries = append(queries, query, query+"&X-Amz-Sdk-Checksum-Algorithm=CRC32")
+	}
+	for _, query := range queries {
+		for _, part := range []string{"", "&partNumber=1&uploadId=" + id} {
+			g.follow(t, presignedURL{method: "PUT", path: "/bucket/k", query: query + part, body: body}).want(t, 200, "")
+			g.follow(t, presignedURL{method: "PUT", path: "/bucket/k", query: query + part, body: "other"}).want(t, 400, "BadDigest")
+		}
+	}
+	g.follow(t, presignedURL{method: "PUT", path: "/bucket/k", query: queries[0], sent: [][2]string{{"Content-MD5", md5Base64("other")}}, body: "other"}).want(t, 400, "InvalidArgument")
+	for _, query := range []string{"x-amz-checksum-crc99=AQ%3D%3D", "x-amz-checksum-sha256=wrong"} {
+		g.follow(t, presignedURL{method: "PUT", path: "/bucket/k", query: query, body: "other"}).want(t, 400, "InvalidRequest")
+	}
+	sum := sha256.Sum256([]byte(body))
+	l := presignedURL{method: "PUT", path: "/bucket/k", payload: hex.EncodeToString(sum[:]), query: "X-Amz-Content-Sha256=" + hex.EncodeToString(sum[:]), body: body}
+	g.follow(t, l).want(t, 200, "")
+	l.sent, l.body = [][2]string{{"x-amz-content-sha256", unsigned}}, "other"
+	g.follow(t, l).want(t, 400, "XAmzContentSHA256Mismatch")
+	if got := g.do(t, testCall{method: "GET", target: "/bucket/k"}); got.body != body {
+		t.Errorf("%q is stored", got.body)
 	}
 }
 

@@ -36,6 +36,9 @@ type refusal struct {
 // fits reports whether a request of the route can come in this form. Nobody presigns for
 // S3 Control, whose requests are known by a header.
 func (f *form) fits(rt *route) bool {
+	if f.old && f.presign && contains(notByVersion2URL, rt.op) {
+		return false
+	}
 	return !(f.old && !withinVersion2(rt)) && !(f.presign && rt.on == onTags) && (rt.op != opBulkWrite || hashed(f) || f.signsChunks())
 }
 
@@ -124,6 +127,9 @@ func (g *gateway) refuse(t *testing.T, list []refusal, forms []form, call func(*
 					}
 					c := call(rt)
 					bad.spoil(&c, rt)
+					if _, has := c.headers["Content-Md5"]; f.old && f.presign && rt.body == xmlBody && c.body != "" && !has {
+						c.headers["Content-Md5"] = md5Base64(c.body) // such a URL needs it
+					}
 					r := g.request(t, *f, c)
 					w := g.serve(r)
 					good := refusedWith(r, w, bad.status, bad.code)

@@ -522,6 +522,9 @@ func (c *call) dispatch() (err error) {
 	if err = c.checkSteering(); err != nil {
 		return err
 	}
+	if err = c.checkVersion2URL(); err != nil {
+		return err
+	}
 	if err = c.openSession(); err != nil {
 		return err
 	}

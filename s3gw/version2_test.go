@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -84,6 +85,10 @@ var beyondVersion2 = []string{"TraceRequests", "GetBucketOwnershipControls", "Pu
 	"ListAccounts", "ManageAccount", "GetUsage", "GetSiteStatus", "ManageSites", "ReportSites", opSitePeer,
 	"GetBucketAbac", "PutBucketAbac", "ListBucketIntelligentTieringConfigurations", "DeleteBucketIntelligentTieringConfiguration"}
 
+// notByVersion2URL are the operations that Version 2 can ask for only in a header.
+var notByVersion2URL = []string{"ListBuckets", "ListObjects", "ListObjectsV2", "ListObjectVersions", "ListMultipartUploads",
+	"ListBucketInventoryConfigurations", "DeleteBucketInventoryConfiguration", "UntagResource"}
+
 func withinVersion2(rt *route) bool { return !slices.Contains(beyondVersion2, rt.op) }
 
 // TestEveryRouteByVersion2: with a good signature every route is reached, but for those
@@ -98,6 +103,12 @@ func TestEveryRouteByVersion2(t *testing.T) {
 			if !withinVersion2(rt) {
 				named := regexp.MustCompile("query parameter (" + rt.sub + "|" + traceFor + ") must be signed")
 				if w.Code != 400 || !strings.Contains(body, "<Code>InvalidRequest<") || !named.MatchString(body) {
+					t.Errorf("%s, %s: %d %s", rt.op, f.name, w.Code, body)
+				}
+				continue
+			}
+			if f.presign && slices.Contains(notByVersion2URL, rt.op) {
+				if w.Code != 400 || !strings.Contains(body, "does not sign the query parameters of "+rt.op) {
 					t.Errorf("%s, %s: %d %s", rt.op, f.name, w.Code, body)
 				}
 				continue
@@ -212,8 +223,8 @@ func TestVersion2Serves(t *testing.T) {
 		for _, c := range []testCall{
 			{method: "PUT", target: "/k", headers: map[string]string{"Host": "bucket." + testDomain, "Content-Type": "text/y"}, body: "x"},
 			{method: "GET", target: "/bucket/k"},
-			{method: "GET", target: "/?versions", headers: map[string]string{"Host": "bucket." + testDomain}},
-			{method: "PUT", target: "/bucket/k?tagging", body: "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"},
+			{method: "GET", target: "/?versioning", headers: map[string]string{"Host": "bucket." + testDomain}},
+			{method: "PUT", target: "/bucket/k?tagging", body: oneTag, headers: map[string]string{"Content-Md5": md5Base64(oneTag)}},
 			{method: "DELETE", target: "/bucket/k?tagging"},
 			{method: "POST", target: "/bucket/k?uploads"},
 		} {
@@ -230,6 +241,26 @@ func TestVersion2Serves(t *testing.T) {
 	if h := g.do(t, testCall{method: "HEAD", target: "/bucket/k"}).want(t, 200, "").header; h.Get("Content-Type") != "text/z" || h.Get("Cache-Control") != "" {
 		t.Errorf("what nobody signed was kept: %v", h)
 	}
+}
+
+const oneTag = "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"
+
+// TestVersion2URLHasNoUnsignedLimit: a URL whose holder could replace its document or drop its condition is rejected.
+func TestVersion2URLHasNoUnsignedLimit(t *testing.T) {
+	g := startReal(t, "bucket", withVersion2)
+	g.do(t, testCall{method: "PUT", target: "/bucket/k", body: "x"}).want(t, 200, "")
+	for _, c := range []testCall{
+		{method: "PUT", target: "/bucket/k?tagging", body: oneTag},
+		{method: "PUT", target: "/bucket/k?tagging&Content-MD5=" + url.QueryEscape(md5Base64(oneTag)), body: oneTag},
+		{method: "POST", target: "/bucket?delete", body: "<Delete><Object><Key>k</Key></Object></Delete>"},
+		{method: "PUT", target: "/bucket?policy", body: denial("s3:PutObject", `{"Bool":{"aws:SecureTransport":"true"}}`)},
+		{method: "PUT", target: "/bucket/k?If-None-Match=*", body: "y"},
+	} {
+		if a := g.send(t, g.request(t, version2Forms[1], c)); a.status != 400 || !strings.Contains(a.body, "AWS4-HMAC-SHA256") {
+			t.Errorf("%s: %d %s", c.target, a.status, a.body)
+		}
+	}
+	g.send(t, g.request(t, version2Forms[0], testCall{method: "PUT", target: "/bucket/k?tagging", body: oneTag})).want(t, 200, "")
 }
 
 // TestVersion2IsTold: policies and the access log see how a request is signed, and the

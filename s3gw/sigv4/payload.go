@@ -89,5 +89,8 @@ func (c *claim) payloadOf(h http.Header) (Payload, error) {
 	if strings.HasPrefix(said, "STREAMING-") {
 		return Payload{}, headersNotSigned(strings.ToLower(contentSHA256))
 	}
+	if c.payload != unsignedPayload { // the signer's digest, from the query
+		return parsePayload(c.payload)
+	}
 	return parsePayload(said)
 }

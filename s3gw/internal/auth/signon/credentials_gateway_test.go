@@ -203,15 +203,15 @@ func signedForm2(as sigv4.Signer, expires time.Time) (body, contentType string) 
 	return uploadForm(fields)
 }
 
-// presigned2 returns a URL with Signature Version 2 that lists the shared bucket.
+// presigned2 returns a URL with Signature Version 2 for the shared bucket's location. It could not list it.
 func presigned2(as sigv4.Signer, expires time.Time) string {
 	query, headers := url.Values{"AWSAccessKeyId": {as.AccessKey}, "Expires": {fmt.Sprint(expires.Unix())}}, ""
 	if as.Token != "" {
 		query.Set("x-amz-security-token", as.Token)
 		headers = "x-amz-security-token:" + as.Token + "\n"
 	}
-	query.Set("Signature", signVersion2(as, "GET\n\n\n"+query.Get("Expires")+"\n"+headers+sharedBucket))
-	return sharedBucket + "?" + query.Encode()
+	query.Set("Signature", signVersion2(as, "GET\n\n\n"+query.Get("Expires")+"\n"+headers+sharedBucket+"?location"))
+	return sharedBucket + "?location&" + query.Encode()
 }
 
 func uploadForm(fields map[string]string) (body, contentType string) {
