@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/bench/s3"
+	"ashlar/internal/accesskey"
 )
 
 // ErrIncomplete: the run was interrupted, had errors or read wrong bytes. It is
@@ -112,8 +112,11 @@ func saveTo(label, save string) string {
 
 // complete fills in what flags leave to the environment and to files.
 func complete(o *s3.Options, flags s3Flags) (err error) {
-	o.AccessKey = cmp.Or(o.AccessKey, os.Getenv("ASHLAR_ACCESS_KEY"), os.Getenv("AWS_ACCESS_KEY_ID"))
-	o.SecretKey = cmp.Or(o.SecretKey, os.Getenv("ASHLAR_SECRET_KEY"), os.Getenv("AWS_SECRET_ACCESS_KEY"))
+	key, err := accesskey.Named(accesskey.Key{ID: o.AccessKey, Secret: o.SecretKey}, os.Getenv)
+	if err != nil {
+		return err
+	}
+	o.AccessKey, o.SecretKey = key.ID, key.Secret
 	if o.Bytes, err = parseSize(flags.size); err != nil {
 		return err
 	}

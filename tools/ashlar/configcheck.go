@@ -56,6 +56,9 @@ such as a wildcard in domains. A service still starts with such a value, and log
 					}
 				}
 			}
+			if _, _, err := new(endpointFlags).given(); err != nil {
+				fmt.Fprintf(cmd.OutOrStdout(), "warning: commands that call a gateway fail in this environment: %v\n", err)
+			}
 			return exit.With(exit.Usage, errors.Join(errs...))
 		},
 	}

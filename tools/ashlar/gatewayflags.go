@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ashlar/internal/accesskey"
 	"ashlar/s3gw/s3"
 	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/internal/cli/exit"
@@ -53,11 +53,7 @@ func (e *endpointFlags) bucketClient(arg string) (c *signed.Client, bucket strin
 
 func (e *endpointFlags) signedClient() (*signed.Client, error) {
 	access, secret, err := e.keys()
-	c := &signed.Client{Endpoint: e.url, Keys: signed.Keys{AccessKey: access, SecretKey: secret, Region: e.region}}
-	if c.AccessKey == os.Getenv("AWS_ACCESS_KEY_ID") {
-		c.Token = os.Getenv("AWS_SESSION_TOKEN")
-	}
-	return c, err
+	return &signed.Client{Endpoint: e.url, Keys: signed.Keys{AccessKey: access, SecretKey: secret, Token: e.token, Region: e.region}}, err
 }
 
 const endpointDefault = "http://127.0.0.1:9000"
@@ -72,8 +68,8 @@ type endpointFlags struct {
 	cmd *cobra.Command
 	// named: the endpoint was printed.
 	named bool
-	// warned: the warning about two keys was printed.
-	warned bool
+	// token is that of temporary credentials.
+	token string
 }
 
 func (e *endpointFlags) add(cmd *cobra.Command) {
@@ -102,33 +98,28 @@ func (e *endpointFlags) keys() (access, secret string, err error) {
 	return access, secret, err
 }
 
-// given returns the key of the flags or the environment. It warns if the environment has two, because
-// commands print a new key as AWS_ACCESS_KEY_ID, and the other may be that of another account.
-func (e *endpointFlags) given() (access, secret string) {
-	own, aws := os.Getenv("ASHLAR_ACCESS_KEY"), os.Getenv("AWS_ACCESS_KEY_ID")
-	access = cmp.Or(e.accessKey, own, aws)
-	secret = cmp.Or(e.secretKey, os.Getenv("ASHLAR_SECRET_KEY"), os.Getenv("AWS_SECRET_ACCESS_KEY"))
-	switch {
-	case own == "" || aws == "" || own == aws:
-	case access == aws:
-		secret = cmp.Or(e.secretKey, os.Getenv("AWS_SECRET_ACCESS_KEY"))
-	case e.accessKey == "" && !e.warned:
-		e.warned = true
-		var out io.Writer = os.Stderr
-		if e.cmd != nil {
-			out = e.cmd.ErrOrStderr()
-		}
-		fmt.Fprintln(out, "ashlar: warning: ASHLAR_ACCESS_KEY and AWS_ACCESS_KEY_ID are different keys, and this command uses ASHLAR_ACCESS_KEY. "+
-			"To use the other, run `unset ASHLAR_ACCESS_KEY ASHLAR_SECRET_KEY`.")
+// given returns what the flags and the environment say of the caller's key, and sets token.
+func (e *endpointFlags) given() (access, secret string, err error) {
+	k, err := accesskey.Named(accesskey.Key{ID: e.accessKey, Secret: e.secretKey}, os.Getenv)
+	e.token = k.Token
+	return k.ID, k.Secret, exit.With(exit.Usage, err)
+}
+
+// orRootKey uses the root key of a gateway only if the caller gave no secret and no other key.
+func (e *endpointFlags) orRootKey(access, secret string, g connect.Gateway) (string, string) {
+	if secret != "" || access != "" && access != g.AccessKey {
+		return access, secret
 	}
-	return access, secret
+	e.accessKey, e.secretKey, e.token = g.AccessKey, g.SecretKey, "" // for the next call, which has a URL
+	return g.AccessKey, g.SecretKey
 }
 
 // resolve uses the gateway of the dev cluster, or else the one configured in path, unless the caller
-// named an endpoint. The root key is used only for that gateway, and only if the caller gave no secret
-// and no other key.
+// named an endpoint. The root key is used only for that gateway.
 func (e *endpointFlags) resolve(path string) (access, secret string, err error) {
-	access, secret = e.given()
+	if access, secret, err = e.given(); err != nil {
+		return "", "", err
+	}
 	if e.cmd != nil && e.url == "" {
 		dir := flagValue(e.cmd, "dir")
 		found, err := connect.FindGateway(dir, path)
@@ -146,10 +137,7 @@ func (e *endpointFlags) resolve(path string) (access, secret string, err error) 
 			if !e.cmd.Flags().Changed("region") {
 				e.region = cmp.Or(found.Region, e.region)
 			}
-			if secret == "" && (access == "" || access == found.AccessKey) {
-				access, secret = found.AccessKey, found.SecretKey
-				e.accessKey, e.secretKey = access, secret // for the next call, which has a URL
-			}
+			access, secret = e.orRootKey(access, secret, found)
 		}
 	}
 	if access == "" || secret == "" {

@@ -2,12 +2,17 @@ package main
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"ashlar/tools/internal/cli/exit"
 )
 
 func TestCommandsFindTheLocalGateway(t *testing.T) {
@@ -81,36 +86,38 @@ func TestADevClusterHereDoesNotTakeAnotherKeysCalls(t *testing.T) {
 	}
 }
 
-func TestTwoKeysInTheEnvironment(t *testing.T) {
-	for _, c := range []struct {
-		own, aws, flags, want string
-		warnings              int
-	}{
-		{"root", "tenant", "", "root root-secret", 1},
-		{"root", "tenant", "--access-key tenant", "tenant tenant-secret", 0},
-		{"root", "tenant", "--access-key root", "root root-secret", 0},
-		{"root", "tenant", "--access-key ann --secret-key hers", "ann hers", 0},
-		{"root", "root", "", "root root-secret", 0},
-		{"root", "", "", "root root-secret", 0},
-		{"", "tenant", "", "tenant tenant-secret", 0},
+// TestCommandsUseOnlyTheNamedKey: the dev cluster's root key is at hand, and must not stand in.
+func TestCommandsUseOnlyTheNamedKey(t *testing.T) {
+	var used atomic.Value
+	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, rest, _ := strings.Cut(r.Header.Get("Authorization"), "Credential=")
+		key, _, _ := strings.Cut(rest, "/")
+		used.Store(key)
+		w.WriteHeader(http.StatusForbidden)
+	}))
+	defer gateway.Close()
+	dir := t.TempDir()
+	state := fmt.Sprintf(`{"version":1,"admin":"127.0.0.1:1","gateways":1,"s3":%q,"access_key":"root","secret_key":"secret"}`, gateway.Listener.Addr())
+	if err := os.WriteFile(filepath.Join(dir, "dev.json"), []byte(state), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const root, tenant = "ASHLAR_ACCESS_KEY=root ASHLAR_SECRET_KEY=secret ", "AWS_ACCESS_KEY_ID=tenant AWS_SECRET_ACCESS_KEY=theirs "
+	for _, c := range []struct{ env, flags, want string }{
+		{"", "", "root"}, {tenant, "", "tenant"}, {root + tenant, "", ""}, {"AWS_PROFILE=tenant", "", ""},
+		{root + tenant, "--access-key tenant", "tenant"}, {tenant + "AWS_PROFILE=tenant", "--access-key root", "root"},
 	} {
-		secrets := map[string]string{"root": "root-secret", "tenant": "tenant-secret"}
-		t.Setenv("ASHLAR_ACCESS_KEY", c.own)
-		t.Setenv("ASHLAR_SECRET_KEY", secrets[c.own])
-		t.Setenv("AWS_ACCESS_KEY_ID", c.aws)
-		t.Setenv("AWS_SECRET_ACCESS_KEY", secrets[c.aws])
-		var e endpointFlags
-		var errs strings.Builder
-		cmd := &cobra.Command{}
-		cmd.SetErr(&errs)
-		e.add(cmd)
-		if err := cmd.ParseFlags(strings.Fields(c.flags + " --endpoint http://127.0.0.1:9200")); err != nil {
-			t.Fatal(err)
+		for name := range strings.FieldsSeq("ASHLAR_ACCESS_KEY ASHLAR_SECRET_KEY ASHLAR_GATEWAYS AWS_ENDPOINT_URL AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_PROFILE") {
+			t.Setenv(name, "")
 		}
-		for range 2 {
-			access, secret, err := e.resolve("")
-			if err != nil || access+" "+secret != c.want || strings.Count(errs.String(), "different keys") != c.warnings {
-				t.Errorf("%+v: %s %s, %v, %q", c, access, secret, err, errs.String())
+		for pair := range strings.FieldsSeq(c.env) {
+			name, value, _ := strings.Cut(pair, "=")
+			t.Setenv(name, value)
+		}
+		for _, command := range []string{"user create ann --key", "trace", "bucket list", "account list", "provision --export"} {
+			used.Store("")
+			out, code := ashlarRun(t, append(strings.Fields(command+" "+c.flags), "--dir", dir)...)
+			if used.Load() != c.want || c.want == "" && (code != exit.Usage || !strings.Contains(out, "--access-key")) {
+				t.Errorf("%s %s %s used %q, want %q: exit code %d, %s", c.env, command, c.flags, used.Load(), c.want, code, out)
 			}
 		}
 	}

@@ -45,9 +45,9 @@ at least --slow (500ms without that flag), or got a 5xx response or none. LATE m
 that the request completed without, with the time waited until then.
 
 The gateways are those of --endpoint, of the dev cluster in --dir, or the one in
-/etc/ashlar/gateway.toml, with the access key found there. Pass each gateway's own address, not
-a load balancer's. You need the root access key, or a user of the root account with the
-permission ashlar:TraceRequests. Secrets, signatures and queries are never shown.
+/etc/ashlar/gateway.toml. The root key found there is used unless you name a key. Pass each
+gateway's own address, not a load balancer's. You need the root access key, or a user of the root
+account with the permission ashlar:TraceRequests. Secrets, signatures and queries are never shown.
 
 A gateway never waits for a trace: requests that are not read in time are dropped and counted.`,
 		Args: cobra.NoArgs,
@@ -99,7 +99,10 @@ func followTrace(ctx context.Context, cmd *cobra.Command, o tracing.Options, asJ
 
 // findGateways fills in the gateways, unless they are given, and the keys.
 func findGateways(o *tracing.Options, where *endpointFlags, dir string) error {
-	access, secret := "", ""
+	access, secret, err := where.given()
+	if err != nil {
+		return err
+	}
 	if len(o.Gateways) == 0 {
 		found, err := connect.FindGateway(dir, connect.GatewayFile)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -108,17 +111,10 @@ func findGateways(o *tracing.Options, where *endpointFlags, dir string) error {
 		if err != nil {
 			return err
 		}
-		o.Gateways, access, secret = found.URLs, found.AccessKey, found.SecretKey
+		o.Gateways = found.URLs
+		where.orRootKey(access, secret, found)
 	}
-	if access == "" || where.accessKey != "" || where.secretKey != "" {
-		var err error
-		if access, secret, err = where.keys(); err != nil {
-			return err
-		}
-	}
-	o.Keys = tracing.Keys{AccessKey: access, SecretKey: secret, Region: where.region}
-	if access == os.Getenv("AWS_ACCESS_KEY_ID") {
-		o.Keys.Token = os.Getenv("AWS_SESSION_TOKEN")
-	}
-	return nil
+	access, secret, err = where.keys()
+	o.Keys = tracing.Keys{AccessKey: access, SecretKey: secret, Token: where.token, Region: where.region}
+	return err
 }
