@@ -21,6 +21,7 @@ import (
 	"ashlar"
 	"ashlar/bench"
 	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/container"
 )
 
@@ -94,7 +95,7 @@ func refuseUnknown(cmd *cobra.Command) {
 func exitCode(err error) int {
 	code := exit.Code(err)
 	if code != 0 && code != exit.Interrupted && err.Error() != "" {
-		fmt.Fprintln(os.Stderr, "ashlar:", forThisMachine(err.Error()))
+		fmt.Fprintln(os.Stderr, "ashlar:", ui.EscapeLines(forThisMachine(err.Error())))
 	}
 	return code
 }

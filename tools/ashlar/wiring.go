@@ -34,7 +34,9 @@ func printWith[T any](cmd *cobra.Command, result T, forPeople func(io.Writer, T)
 	if wantsJSON(cmd) {
 		return ui.JSON(cmd.OutOrStdout(), result)
 	}
-	return forPeople(cmd.OutOrStdout(), result)
+	out, flush := ui.ForTerminal(cmd.OutOrStdout())
+	defer flush()
+	return forPeople(out, result)
 }
 
 // printResult prints a result as JSON, or else the text.
@@ -47,7 +49,9 @@ func render(cmd *cobra.Command, result rendered) error {
 }
 
 func say(cmd *cobra.Command, format string, args ...any) error {
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), format, args...)
+	out, flush := ui.ForTerminal(cmd.OutOrStdout())
+	defer flush()
+	_, err := fmt.Fprintf(out, format, args...)
 	return err
 }
 
@@ -104,7 +108,7 @@ func asking(cmd *cobra.Command, question string, response rendered, arguments fu
 // printResponse is render for a response whose JSON is passed on as it came.
 func printResponse(cmd *cobra.Command, response rendered, raw []byte) error {
 	if wantsJSON(cmd) {
-		return say(cmd, "%s\n", raw)
+		return say(cmd, "%s\n", ui.EscapeJSON(raw))
 	}
-	return response.Render(cmd.OutOrStdout())
+	return render(cmd, response)
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ashlar/s3gw/search"
-	"ashlar/tools/signed"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // Text is a match as one line for people.
@@ -27,5 +27,5 @@ func plain(text string) string {
 // JSON is a line for programs. It escapes the control characters, too, that JSON allows.
 func JSON(l *search.Line) string {
 	text, _ := json.Marshal(l) // it was decoded from JSON
-	return string(signed.Printable(text))
+	return string(ui.EscapeJSON(text))
 }

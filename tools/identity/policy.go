@@ -103,7 +103,7 @@ func (c *Client) ShowPolicy(ctx context.Context, name string) (*Policy, error) {
 // Render prints a policy that was made or shown.
 func (p *Policy) Render(w io.Writer) error {
 	if p.Document != "" {
-		_, err := fmt.Fprintln(w, p.Document)
+		_, err := fmt.Fprintf(w, "%s\n", ui.EscapeJSON([]byte(p.Document)))
 		return err
 	}
 	_, err := fmt.Fprintf(w, "%s  %s\nNext:  ashlar policy attach %s --user NAME\n", p.Name, p.ARN, p.Name)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"ashlar/s3gw/s3client"
+	"ashlar/tools/internal/cli/ui"
 )
 
 const (
@@ -101,7 +102,7 @@ func (c *Client) Lines(ctx context.Context, bucket string, query url.Values, eac
 			return s3client.ConnError{Err: fmt.Errorf("the response of %s was interrupted: %w", c.Endpoint, err)}
 		}
 		silence.Stop() // the caller may take long
-		if err := each(Printable(line)); err != nil {
+		if err := each(ui.EscapeJSON(line)); err != nil {
 			return err
 		}
 	}

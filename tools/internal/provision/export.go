@@ -14,6 +14,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 	"go.yaml.in/yaml/v3"
 
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/provision/iamsync"
 )
 
@@ -27,14 +28,21 @@ func Export(ctx context.Context, c Cluster, path string) ([]byte, error) {
 	if err := f.exportIdentities(ctx, c); err != nil {
 		return nil, err
 	}
-	tree := plain(reflect.ValueOf(f))
+	return encode(plain(reflect.ValueOf(f)), path)
+}
+
+func encode(tree any, path string) ([]byte, error) {
 	if isTOML(path, nil) {
-		return toml.Marshal(tree)
+		return printably(tree, toml.Marshal)
 	}
 	if strings.EqualFold(filepath.Ext(path), ".json") {
 		text, err := json.MarshalIndent(tree, "", "  ")
-		return append(text, '\n'), err
+		return append(ui.EscapeJSON(text), '\n'), err
 	}
+	return printably(tree, encodeYAML)
+}
+
+func encodeYAML(tree any) ([]byte, error) {
 	var text bytes.Buffer
 	out := yaml.NewEncoder(&text)
 	out.SetIndent(2)

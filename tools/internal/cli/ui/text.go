@@ -10,15 +10,19 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
-	"unicode/utf8"
 )
 
 // JSON writes v as one line.
-func JSON(w io.Writer, v any) error { return json.NewEncoder(w).Encode(v) }
+func JSON(w io.Writer, v any) error {
+	text, err := json.Marshal(v)
+	if err == nil {
+		_, err = w.Write(append(EscapeJSON(text), '\n'))
+	}
+	return err
+}
 
 // Count returns a number with its noun: 1 disk, 2 disks.
 func Count(n int, noun string) string {
@@ -48,21 +52,6 @@ func Duration(d time.Duration) string {
 	return fmt.Sprintf("%.0f s", max(d.Seconds(), 1))
 }
 
-// Escape writes what is not printable as Go's escapes, such as \t and \x1b.
-func Escape(text string) string {
-	var b strings.Builder
-	for text != "" {
-		r, n := utf8.DecodeRuneInString(text)
-		char := text[:n]
-		if !strconv.IsPrint(r) || r == utf8.RuneError && n == 1 {
-			char = strings.Trim(strconv.Quote(char), `"`)
-		}
-		b.WriteString(char)
-		text = text[n:]
-	}
-	return b.String()
-}
-
 // Table aligns the columns of adjacent lines.
 type Table struct{ w *tabwriter.Writer }
 
@@ -70,19 +59,7 @@ type Table struct{ w *tabwriter.Writer }
 func NewTable(w io.Writer) *Table { return &Table{tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)} }
 
 // Line adds a line. Tabs in format separate the columns. The arguments are escaped.
-func (t *Table) Line(format string, args ...any) {
-	cells := make([]any, len(args))
-	for i, arg := range args {
-		cells[i] = cell{arg}
-	}
-	fmt.Fprintf(t.w, format+"\n", cells...)
-}
+func (t *Table) Line(format string, args ...any) { fmt.Fprintln(t.w, Sprintf(format, args...)) }
 
 // Flush writes the lines.
 func (t *Table) Flush() error { return t.w.Flush() }
-
-type cell struct{ value any }
-
-func (c cell) Format(f fmt.State, verb rune) {
-	io.WriteString(f, Escape(fmt.Sprintf(fmt.FormatString(f, verb), c.value)))
-}

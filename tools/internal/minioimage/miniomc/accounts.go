@@ -87,7 +87,7 @@ func listAccounts(s *session, v *server) error {
 	}
 	heading := fmt.Sprintf("%-20s | %-29s\n", "   Access Key", "Expiry")
 	for _, a := range all.Accounts {
-		if err := s.report(fields{"accessKey": a.AccessKey}, "%s%-20s | %-29s", heading, a.AccessKey, expiryText(a.Expiration)); err != nil {
+		if err := s.reportText(fields{"accessKey": a.AccessKey}, heading+s.sprintf("%-20s | %-29s", a.AccessKey, expiryText(a.Expiration))); err != nil {
 			return err
 		}
 		heading = ""

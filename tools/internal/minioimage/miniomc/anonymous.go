@@ -17,6 +17,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/set"
 
 	"ashlar/s3gw/s3client"
+	"ashlar/tools/internal/cli/ui"
 )
 
 var permissions = map[string]policy.BucketPolicy{
@@ -68,7 +69,7 @@ func (s *session) reportPermission(p place, format string) error {
 	if json.Indent(&text, current.text, "", " ") != nil { // there is none
 		text.WriteString("{}")
 	}
-	return s.report(withoutEmpty(result), "%s", &text)
+	return s.reportText(withoutEmpty(result), string(ui.EscapeJSON(text.Bytes())))
 }
 
 func getAnonymous(s *session, p place) error {

@@ -12,6 +12,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"ashlar/tools/internal/cli/ui"
 )
 
 // checkPair also rejects a copy between local files. It mostly means that an alias was not set.
@@ -171,7 +173,7 @@ func mirror(s *session) error {
 		switch old, exists := present[key]; {
 		case exists && old.Size == e.Size && !e.LastModified.After(old.LastModified):
 		case exists && !s.Has("overwrite"):
-			fmt.Fprintf(s.Err, "mc: `%s` is kept, although its source is newer or has another size: add --overwrite\n", target.below(key).name)
+			fmt.Fprintf(s.Err, "mc: `%s` is kept, although its source is newer or has another size: add --overwrite\n", ui.Escape(target.below(key).name))
 		default:
 			if err := s.copyBelow(source, target, e); err != nil {
 				return err

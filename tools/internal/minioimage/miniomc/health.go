@@ -104,7 +104,7 @@ func serverInfo(s *session, v *server) error {
 	}
 	var text string
 	for _, host := range info.Servers {
-		text += fmt.Sprintf("%s: %s\n   Uptime: %v\n", host.Endpoint, host.State, time.Duration(host.Uptime)*time.Second)
+		text += s.sprintf("%s: %s\n   Uptime: %v\n", host.Endpoint, host.State, time.Duration(host.Uptime)*time.Second)
 	}
-	return s.report(fields{"info": raw}, "%s%s online, %s offline", text, ui.Count(info.Backend.OnlineDisks, "drive"), ui.Count(info.Backend.OfflineDisks, "drive"))
+	return s.reportText(fields{"info": raw}, text+s.sprintf("%s online, %s offline", ui.Count(info.Backend.OnlineDisks, "drive"), ui.Count(info.Backend.OfflineDisks, "drive")))
 }

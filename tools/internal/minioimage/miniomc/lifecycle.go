@@ -14,6 +14,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/lifecycle"
 
 	"ashlar/s3gw/s3client"
+	"ashlar/tools/internal/cli/ui"
 )
 
 const ruleOptions = `id= prefix= tags= expire-days|expiry-days= expire-delete-marker|expired-object-delete-marker
@@ -113,7 +114,7 @@ func showRules(s *session, p place) error {
 	if err != nil {
 		return err
 	}
-	return s.report(fields{"target": p.name, "config": config}, "%s", text)
+	return s.reportText(fields{"target": p.name, "config": config}, string(ui.EscapeJSON(text)))
 }
 
 func removeRules(s *session, p place) error {

@@ -138,12 +138,12 @@ func stat(s *session, p place) error {
 	if err != nil {
 		return err
 	}
-	text := fmt.Sprintf("Name      : %s\nDate      : %s\nSize      : %s\nETag      : %s\nType      : file\nMetadata  :",
+	text := s.sprintf("Name      : %s\nDate      : %s\nSize      : %s\nETag      : %s\nType      : file\nMetadata  :",
 		e.Key, e.LastModified.Local().Format(timeLayout), size(e.Size), e.ETag)
 	metadata := fields{}
 	for _, name := range slices.Sorted(maps.Keys(metadataOf(header))) {
 		metadata[name] = header.Get(name)
-		text += fmt.Sprintf("\n  %s: %s", name, header.Get(name))
+		text += s.sprintf("\n  %s: %s", name, header.Get(name))
 	}
-	return s.report(fields{"name": e.Key, "lastModified": e.LastModified, "size": e.Size, "etag": e.ETag, "type": "file", "metadata": metadata}, "%s", text)
+	return s.reportText(fields{"name": e.Key, "lastModified": e.LastModified, "size": e.Size, "etag": e.ETag, "type": "file", "metadata": metadata}, text)
 }

@@ -19,6 +19,7 @@ import (
 	"strings"
 
 	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/minioimage/unixtools"
 )
 
@@ -32,6 +33,8 @@ type session struct {
 	verb    string
 	aliases map[string]alias
 	http    *http.Client
+	// onTerminal says that a person reads the output. A script gets names as they are.
+	onTerminal bool
 }
 
 // fields are a JSON object.
@@ -39,7 +42,8 @@ type fields = map[string]any
 
 // Run runs mc. It prints its own errors, so the one that it returns has only the exit code.
 func Run(ctx context.Context, c unixtools.Call, version string, ownCheck unixtools.OwnCheck) error {
-	s := &session{Call: c, ctx: ctx, ownCheck: ownCheck}
+	s := &session{Call: c, ctx: ctx, ownCheck: ownCheck, onTerminal: ui.IsTerminal(c.Out)}
+	defer s.EscapeOnTerminal()()
 	switch err := s.run(version); {
 	case err == nil:
 		return nil
@@ -48,9 +52,29 @@ func Run(ctx context.Context, c unixtools.Call, version string, ownCheck unixtoo
 	case s.switchedOn("json"):
 		_ = s.report(fields{"status": "error", "error": fields{"message": err.Error()}}, "") // the exit code tells it too
 	default:
-		fmt.Fprintln(c.Err, "mc: <ERROR>", err)
+		fmt.Fprintln(s.Err, "mc: <ERROR>", describe(err))
 	}
 	return exit.Silently(exit.Failed)
+}
+
+// usageError has only the program's own line breaks.
+type usageError struct{ error }
+
+// describe gives each of joined errors a line, and a name in them none.
+func describe(err error) string {
+	switch err := err.(type) {
+	case usageError:
+		return err.Error()
+	case interface{ Unwrap() []error }:
+		var lines []string
+		for _, one := range err.Unwrap() {
+			lines = append(lines, describe(one))
+		}
+		if joined := errors.Join(err.Unwrap()...); joined.Error() == err.(error).Error() {
+			return strings.Join(lines, "\n")
+		}
+	}
+	return ui.Escape(err.Error())
 }
 
 func (s *session) run(version string) (err error) {
@@ -61,14 +85,14 @@ func (s *session) run(version string) (err error) {
 	case len(s.Args) == 1 || slices.Contains(args, "--help") || slices.Contains(args, "-h"):
 		return s.print(help(cmd))
 	case cmd == nil:
-		return unknownCommand(words)
+		return usageError{unknownCommand(words)}
 	}
 	s.Options, err = unixtools.Parse(cmd.options+" "+globalOptions, args)
 	if err == nil && !cmd.accepts(len(s.Operands)) {
 		err = errors.New("the number of arguments is wrong")
 	}
 	if err != nil {
-		return fmt.Errorf("%w\nUsage: %s", err, cmd.usage())
+		return usageError{fmt.Errorf("%w\nUsage: %s", err, cmd.usage())}
 	}
 	s.verb, _, _ = strings.Cut(cmd.words[strings.LastIndex(cmd.words, " ")+1:], "|")
 	if s.aliases, err = s.allAliases(); err != nil {
@@ -106,8 +130,13 @@ func (s *session) print(text string) error {
 
 // report prints a result as text, or with --json as one line of JSON.
 func (s *session) report(result fields, format string, args ...any) error {
+	return s.reportText(result, s.sprintf(format, args...))
+}
+
+// reportText is report for text that is composed already, with sprintf or ui.EscapeJSON.
+func (s *session) reportText(result fields, text string) error {
 	if !s.switchedOn("json") {
-		if text := fmt.Sprintf(format, args...); text != "" {
+		if text != "" {
 			return s.print(text)
 		}
 		return nil
@@ -115,7 +144,15 @@ func (s *session) report(result fields, format string, args ...any) error {
 	if result["status"] == nil {
 		result["status"] = "success"
 	}
-	return json.NewEncoder(s.Out).Encode(result)
+	return ui.JSON(s.Out, result)
+}
+
+// sprintf escapes the arguments for a terminal.
+func (s *session) sprintf(format string, args ...any) string {
+	if s.onTerminal {
+		return ui.Sprintf(format, args...)
+	}
+	return fmt.Sprintf(format, args...)
 }
 
 // withoutEmpty removes the fields that mc prints only with a value.

@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"ashlar/s3gw/s3client"
+	"ashlar/tools/internal/cli/ui"
 )
 
 func createPolicy(s *session, v *server) error {
@@ -48,7 +49,7 @@ func showPolicy(s *session, v *server) error {
 		return err
 	}
 	text, _ := json.Marshal(info) // it was decoded
-	return s.report(fields{"policy": s.Operands[1], "policyInfo": info}, "%s", text)
+	return s.reportText(fields{"policy": s.Operands[1], "policyInfo": info}, string(ui.EscapeJSON(text)))
 }
 
 func removePolicy(s *session, v *server) error {
@@ -116,10 +117,10 @@ func listEntities(s *session, v *server) error {
 	}
 	var lines []string
 	for _, m := range slices.Concat(all.UserMappings, all.GroupMappings, all.PolicyMappings) {
-		lines = append(lines, cmp.Or(m.User, m.Group, m.Policy)+":")
+		lines = append(lines, s.sprintf("%s:", cmp.Or(m.User, m.Group, m.Policy)))
 		for _, name := range slices.Concat(m.Policies, m.Users, m.Groups) {
-			lines = append(lines, "  "+name)
+			lines = append(lines, s.sprintf("  %s", name))
 		}
 	}
-	return s.report(fields{"result": raw}, "%s", strings.Join(lines, "\n"))
+	return s.reportText(fields{"result": raw}, strings.Join(lines, "\n"))
 }

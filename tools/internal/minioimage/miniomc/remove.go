@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"ashlar/s3gw/s3client"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // delete removes a file, an object, or a version unless that is "".
@@ -60,7 +61,7 @@ func remove(s *session, p place) error {
 func (s *session) removeSingle(p place, hasAge func(entry) bool) error {
 	e, _, err := p.head()
 	if err == errNotFound && p.key != "" && p.isFolder() { // MinIO's succeeds too, and keeps the objects
-		_, err := fmt.Fprintf(s.Err, "mc: `%s` is a folder, and is kept: add --recursive --force\n", p.name)
+		_, err := fmt.Fprintf(s.Err, "mc: `%s` is a folder, and is kept: add --recursive --force\n", ui.Escape(p.name))
 		return err
 	}
 	if err != nil || !hasAge(e) {

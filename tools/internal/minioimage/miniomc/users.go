@@ -98,7 +98,11 @@ func listGroups(s *session, v *server) error {
 	if err := v.admin(http.MethodGet, "groups", nil, nil, &groups); err != nil {
 		return err
 	}
-	return s.report(withoutEmpty(fields{"groups": groups}), "%s", strings.Join(groups, "\n"))
+	var lines []string
+	for _, name := range groups {
+		lines = append(lines, s.sprintf("%s", name))
+	}
+	return s.reportText(withoutEmpty(fields{"groups": groups}), strings.Join(lines, "\n"))
 }
 
 func showGroup(s *session, v *server) error {

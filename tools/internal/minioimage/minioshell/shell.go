@@ -271,7 +271,7 @@ func status(ctx context.Context, err error) error {
 	case errors.Is(err, syscall.EPIPE) && errors.As(err, new(*os.PathError)):
 		return interp.ExitStatus(brokenPipe)
 	case err.Error() != "":
-		fmt.Fprintln(interp.HandlerCtx(ctx).Stderr, "ashlar:", err)
+		fmt.Fprintln(interp.HandlerCtx(ctx).Stderr, "ashlar:", ui.EscapeLines(err.Error()))
 	}
 	return interp.ExitStatus(exit.Code(err))
 }

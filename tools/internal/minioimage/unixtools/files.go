@@ -18,6 +18,7 @@ import (
 
 	"ashlar"
 	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/minioimage/minioserver"
 )
 
@@ -311,6 +312,9 @@ func (v *invocation) printFile(path, name string) error {
 	info, err := os.Lstat(path)
 	if err != nil {
 		return err
+	}
+	if v.onTerminal {
+		name = ui.Escape(name)
 	}
 	if st, ok := info.Sys().(*syscall.Stat_t); ok && v.Has("l") {
 		name = fmt.Sprintf("%v %d %d %d %10d %s %s", info.Mode(), st.Nlink, st.Uid, st.Gid, st.Size, info.ModTime().Format("Jan _2 15:04"), name)

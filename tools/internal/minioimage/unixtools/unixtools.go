@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // Call is one start of a program.
@@ -36,6 +37,14 @@ func (c Call) Getenv(name string) string {
 		}
 	}
 	return ""
+}
+
+// EscapeOnTerminal keeps names and content from controlling an output that is a terminal. Call flush at the end.
+func (c *Call) EscapeOnTerminal() (flush func()) {
+	var flushOut, flushErr func()
+	c.Out, flushOut = ui.ForTerminal(c.Out)
+	c.Err, flushErr = ui.ForTerminal(c.Err)
+	return func() { flushOut(); flushErr() }
 }
 
 // Path resolves a name in the call's directory. An empty name stays empty, so that an unset
@@ -116,6 +125,8 @@ type invocation struct {
 	ctx      context.Context
 	ownCheck OwnCheck
 	idle     func(context.Context) error
+	// onTerminal says that a person reads the output.
+	onTerminal bool
 }
 
 // programs has the options of each program in the form of [Parse], and its least number of operands.
@@ -181,7 +192,9 @@ func Run(ctx context.Context, c Call, ownCheck OwnCheck, idle func(context.Conte
 	case len(options.Operands) < program.operandsMin:
 		err = exit.Errorf(exit.Usage, "an argument is missing")
 	default:
-		err = program.run(&invocation{c, options, ctx, ownCheck, idle})
+		v := &invocation{c, options, ctx, ownCheck, idle, ui.IsTerminal(c.Out)}
+		defer v.EscapeOnTerminal()()
+		err = program.run(v)
 	}
 	if err == nil || err.Error() == "" {
 		return err
