@@ -116,8 +116,8 @@ func (c *Config) check() error {
 	report("cors-origins", checkOrigins(c.CORSOrigins))
 	report("answers", CheckAnswers(c.Answers))
 	report("default-encryption", CheckDefaultEncryption(c.DefaultEncryption))
-	if c.KeyringOnDisks != nil && *c.KeyringOnDisks && !c.KeepsKeyringOnDisks() {
-		report("keyring-on-disks", errors.New("true has no effect with [vault] or without keyring-file: remove the line"))
+	if c.KeyringOnDisks != nil && *c.KeyringOnDisks && c.KeyringFile == "" {
+		report("keyring-on-disks", errors.New("true has no effect without keyring-file: remove the line"))
 	}
 	for _, u := range c.OIDCIssuers {
 		report("oidc-issuers", oidc.CheckURL(u))

@@ -115,7 +115,7 @@ type Config struct {
 	// KeyringFile holds the keys of SSE-S3 and SSE-KMS; see ashlar/s3gw/keyring.
 	KeyringFile string `toml:"keyring-file"`
 	// KeyringOnDisks keeps the keyring on the data disks, sealed with the secret in RecoverySecretFile, or without
-	// that with the root secret. Nil means true, unless the keyring is a credential. With Vault it is always off.
+	// that with the root secret. Nil means true, unless the keyring is a credential. Vault ends it.
 	KeyringOnDisks     *bool  `toml:"keyring-on-disks,omitempty"`
 	RecoverySecretFile string `toml:"recovery-secret-file,omitempty"`
 	// Vault seals the keys of SSE-S3 and SSE-KMS with a server of its own. The keys of
@@ -302,20 +302,21 @@ func (c *Config) keyringOf(keys store.Keys) *ring.Live {
 		live, _ = ring.Follow("") // reads no file
 	}
 	live.Self = ring.Gateway{Name: c.service().Name, Listen: cmp.Or(c.Listen, c.TLSListen), Vault: c.Vault != nil}
-	live.OffDisks = !c.KeepsKeyringOnDisks()
+	live.OffDisks = c.keepsKeyringOffDisks()
 	return live
 }
 
-// KeepsKeyringOnDisks reports whether the data disks get the sealed keyring. A credential is supplied from
-// outside, and stays there unless the operator says otherwise.
+// KeepsKeyringOnDisks reports whether the data disks get all keys that the gateway seals with.
 func (c *Config) KeepsKeyringOnDisks() bool {
-	switch {
-	case c.KeyringFile == "" || c.Vault != nil:
-		return false
-	case c.KeyringOnDisks != nil:
-		return *c.KeyringOnDisks
+	return c.KeyringFile != "" && c.Vault == nil && !c.keepsKeyringOffDisks()
+}
+
+// keepsKeyringOffDisks is true for a credential, which is supplied from outside, unless the operator says otherwise.
+func (c *Config) keepsKeyringOffDisks() bool {
+	if c.KeyringOnDisks != nil {
+		return !*c.KeyringOnDisks
 	}
-	return !strings.HasPrefix(c.KeyringFile, "credential:")
+	return strings.HasPrefix(c.KeyringFile, "credential:")
 }
 
 // RecoverySecret reads the secret that seals the keys on the data disks.

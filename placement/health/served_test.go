@@ -43,7 +43,7 @@ func TestGatewaysLowerTheStatus(t *testing.T) {
 		"another keyring everywhere": {func(_ *topology.Map, f *Facts) { f.Services[0].Gateway, f.Services[1].Gateway = mismatch, mismatch },
 			Unavailable, "rejected: no gateway has"},
 		"another keyring beside lost objects": {func(_ *topology.Map, f *Facts) { f.Services[0].Gateway, f.Unreadable = mismatch, 1 },
-			Unavailable, "Next:  add the cluster's keys"},
+			Unavailable, "Next:  run ashlar keyring recover"},
 		"another keyring in version 4": {func(_ *topology.Map, f *Facts) { f.Services[0].Gateway.Problem = lacks },
 			Degraded, "SECRET_FILE_PROBLEM"},
 		"version 3 without newer formats": {func(_ *topology.Map, f *Facts) { f.Services = append(f.Services, version3) },

@@ -36,7 +36,7 @@ func (s *Machine) SetDiskKeys(now time.Time, version uint64, sealed, names strin
 
 // hearKeys takes newer keys from a host's disks: the map may have gone back in time, or come from a backup.
 func (s *Machine) hearKeys(mem *heard, held topology.DiskKeys) {
-	mem.keysStored = held.Stored
+	mem.keysHeld, mem.keysStored = held.Version, held.Stored
 	if held.Version > s.Map().Keys.Version && held.Sealed != "" {
 		keys := &s.edit().Keys
 		keys.Version, keys.Sealed, s.urgent = held.Version, held.Sealed, true
@@ -55,15 +55,15 @@ func (s *Machine) confirmKeys() {
 	m.Stored |= topology.StoresHiddenNames
 }
 
-// allDisksHave reports whether there are online hosts with working disks, and all have reported this
-// version or a later one.
+// allDisksHave reports whether there are online hosts with working disks, and all have reported at least this
+// version, and none that the map lacks.
 func (s *Machine) allDisksHave(version uint64) (some bool) {
 	m := s.Map()
 	for _, d := range m.Disks {
 		if h := m.Host(d.Host); h == nil || h.State != topology.HostUp || d.State != topology.DiskUp {
 			continue
 		}
-		if mem := s.heard[d.Host]; mem == nil || mem.keysStored < version {
+		if mem := s.heard[d.Host]; mem == nil || mem.keysStored < version || mem.keysHeld > m.Keys.Version {
 			return false
 		}
 		some = true

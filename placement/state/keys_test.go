@@ -65,6 +65,11 @@ func TestAnOlderMapTakesTheKeysOfTheDisks(t *testing.T) {
 	if err := c.s.SetDiskKeys(c.now, 0, "other", testNames); !ashlar.Is(err, ashlar.Unavailable) {
 		t.Fatalf("before the hosts have reported: %v", err)
 	}
+	c.beats[2].Keys = topology.DiskKeys{Version: 7, Stored: 7} // its own map still has them
+	c.pass(time.Second)
+	if err := c.s.SetDiskKeys(c.now, 0, "other", testNames); !ashlar.Is(err, ashlar.Unavailable) {
+		t.Fatalf("while a host has newer keys: %v", err)
+	}
 	c.beats[2].Keys = topology.DiskKeys{Version: 7, Sealed: "newer", Stored: 7}
 	c.pass(time.Second)
 	if err := c.s.SetDiskKeys(c.now, 0, "other", testNames); !ashlar.Is(err, ashlar.Stale) || c.m().Keys.Sealed != "newer" {

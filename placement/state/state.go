@@ -299,6 +299,7 @@ type heard struct {
 	replicasBelow  ashlar.ReplicaID
 	moves          *health.Moves
 	service        health.Service
+	keysHeld       uint64
 	keysStored     uint64
 	// repairingSince is when its repair queue last began to fill.
 	repairingSince time.Time

@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -55,6 +56,9 @@ type diskState struct {
 	awaitFirst time.Time
 	awaited    atomic.Bool
 	wake       chan struct{}
+	known      sync.Map // of digests: see noteKnown
+	// exist is set once the disks have keys. They then need the current secret even without a keyring.
+	exist atomic.Bool
 }
 
 // SetSecret sets what seals the keys on the data disks. It must be called before Join. A later call waits
@@ -76,7 +80,9 @@ func (l *Live) SetSecret(ctx context.Context, secret Secret) {
 	}
 }
 
-func (l *Live) hasKeys() bool { return l.Vault != nil || len(l.view.Load().ring.keys) > 0 }
+func (l *Live) hasKeys() bool {
+	return l.Vault != nil || len(l.view.Load().ring.keys) > 0 || l.disks.exist.Load()
+}
 
 // reportDisks completes a report.
 func (l *Live) reportDisks(r health.GatewayReport) health.GatewayReport {
@@ -135,8 +141,8 @@ func (l *Live) notOnDisks(k Key) string {
 type diskKeeper struct {
 	*Live
 	Cluster
-	// had are the digests of all keys that the file has had.
-	had map[string]bool
+	// otherSecret: the disks may still need another secret, which the status must not hide for a moment.
+	otherSecret bool
 	// last is the last comparison, which takes a slow derivation.
 	last struct {
 		sealed     string
@@ -156,7 +162,7 @@ func (k *diskKeeper) run(ctx context.Context) {
 	var behind time.Time
 	for {
 		k.mu.Lock()
-		w := wish{ring: k.mu.file, withKeyring: !k.OffDisks && k.Vault == nil, vault: k.Vault}
+		w := wish{ring: k.mu.file, withKeyring: !k.OffDisks && len(k.mu.file.keys) > 0, vault: k.Vault}
 		k.mu.Unlock()
 		k.disks.Lock()
 		w.secret = k.disks.secret
@@ -169,16 +175,18 @@ func (k *diskKeeper) run(ctx context.Context) {
 		}
 		_, brief := errors.AsType[pending](err)
 		problem, every := "", disksEvery
-		if err != nil && time.Since(behind) >= disksProblemAfter {
-			problem = err.Error()
-		} else if brief {
+		if brief && time.Since(behind) < disksProblemAfter {
 			every = disksHurriedEvery
+		}
+		k.otherSecret = k.otherSecret && err != nil
+		if err != nil && (k.otherSecret || time.Since(behind) >= disksProblemAfter) {
+			problem = err.Error()
 		}
 		k.disks.Lock()
 		if !brief && k.Maps().Formed() {
 			k.disks.handled = w.secret
 		}
-		if problem != "" && problem != k.disks.problem {
+		if problem != "" && problem != k.disks.problem && every == disksEvery {
 			k.Log.Error("the data disks lack the current keys", "code", health.KeysNotOnDisks, "error", err)
 		}
 		k.disks.problem = problem
@@ -197,11 +205,11 @@ var errSeal = errors.New("they cannot be sealed")
 // round returns nil if the disks have what the gateway wants, or cannot have it before an upgrade has ended.
 func (k *diskKeeper) round(ctx context.Context, w wish) (err error) {
 	m := k.Maps()
+	if m != nil && m.Keys.Version != 0 {
+		k.disks.exist.Store(true)
+	}
 	if m == nil || !k.hasKeys() {
 		return nil
-	}
-	for _, key := range w.ring.keys {
-		k.had[key.Digest] = true
 	}
 	var sealed *Sealed
 	if m.Keys.Version != 0 {
@@ -214,6 +222,10 @@ func (k *diskKeeper) round(ctx context.Context, w wish) (err error) {
 	}
 	if !m.Formed() || !m.Supports(topology.Level7) {
 		return nil
+	}
+	if w.vault != nil && w.withKeyring { // the keyring leaves the disks when the move to the key server has ended
+		roster := k.view.Load().roster
+		w.withKeyring = sealed != nil && sealed.HasKeyring && (roster == nil || roster.needsAny())
 	}
 	if sealed != nil {
 		switch difference := k.compare(ctx, m.Keys, sealed, w); {
@@ -253,7 +265,7 @@ func (k *diskKeeper) compare(ctx context.Context, keys topology.DiskKeys, s *Sea
 	opened, err := s.Open(w.secret.Value)
 	switch {
 	case err != nil || opened.RootAccessKey != w.secret.RootAccessKey:
-		difference = "another root key or recovery-secret-file"
+		difference, k.otherSecret = "another root key or recovery-secret-file", true
 	case s.HasKeyring != w.withKeyring || (s.ByVault == nil) != (w.vault == nil):
 		difference = "another value of keyring-on-disks or [vault]"
 	case !slices.Equal(s.Digests, digestsOf(w.ring.keys)), s.HasKeyring && !sameKeys(opened.Keyring, w.ring):
@@ -315,25 +327,34 @@ func (k *diskKeeper) checkCurrent(ctx context.Context, s *Sealed, file *Ring) er
 		return v.mismatch
 	case k.outdated(v):
 		return pending(errNotCompared.Error())
+	case v.unproven && s != nil && s.HasKeyring && s.HasMoreThan(file):
+		return errUnproven
 	}
 	roster, err := ReadRoster(ctx, k.fenced())
 	if err != nil {
 		return fmt.Errorf("metadata shard 0 does not respond: %w", err)
 	}
-	if err := k.mismatch(file, roster.Missing(file)); err != nil || s == nil || !s.HasKeyring {
+	if err := k.mismatch(file, roster.Missing(file)); err != nil || s == nil || !s.HasKeyring || k.OffDisks {
 		return err
 	}
+	k.noteKnown(roster, file)
 	for _, digest := range s.Digests {
-		dropped := k.had[digest] || slices.ContainsFunc(roster.Accepted, func(a Accepted) bool { return a.Digest == digest })
-		switch {
-		case dropped:
-		case v.unproven:
-			return errUnproven
-		case s.IsNewerThan(file):
-			return errors.New("they have a newer keyring, which `ashlar keyring recover` on its server brings back")
+		if _, known := k.disks.known.Load(digest); !known {
+			return errors.New("they have a key that its keyring lacks and that the metadata does not know: `ashlar keyring recover` on its server adds it")
 		}
 	}
 	return nil
+}
+
+// noteKnown remembers the keys that may be dropped from the disks once the roster does not need them. Any other may
+// be of a later time than the file and the metadata.
+func (l *Live) noteKnown(r *Roster, file *Ring) {
+	for _, k := range slices.Concat(append(slices.Collect(maps.Values(r.Keyrings)), file.keys)...) {
+		l.disks.known.Store(k.Digest, true)
+	}
+	for _, a := range r.Accepted {
+		l.disks.known.Store(a.Digest, true)
+	}
 }
 
 func (k *diskKeeper) replace(ctx context.Context, keys topology.DiskKeys, w wish) (err error) {

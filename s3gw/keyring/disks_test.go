@@ -48,6 +48,7 @@ type testGateway struct {
 	*Live
 	name, path, secret string
 	offDisks           bool
+	vault              *Ring
 	stop               func()
 }
 
@@ -117,6 +118,9 @@ func (s *site) start(g *testGateway) {
 	l, err := Follow(g.path)
 	noError(s.t, err)
 	l.Self.Name, l.OffDisks = g.name, g.offDisks
+	if g.vault != nil {
+		l.Vault, l.Self.Vault = g.vault, true
+	}
 	ctx, cancel := context.WithCancel(s.t.Context())
 	l.SetSecret(ctx, Secret{Value: g.secret, RootAccessKey: "ADMIN"})
 	run, ended := l.Join(Cluster{Meta: s.rows, Maps: s.maps, Status: s.status, SetDiskKeys: s.setKeys}), make(chan struct{})
@@ -236,6 +240,57 @@ func TestAReplacedSecretOpensNothing(t *testing.T) {
 	})
 }
 
+func TestASecretThatTheDisksLackIsReportedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, line(KindS3, "first"), 1)
+		g := s.gateways[0]
+		s.start(g)
+		noError(t, g.Check(t.Context()))
+		s.edit(func(*topology.Map) { s.stuck = true })
+		if s.setSecret(g, "second secret"); g.Report().DiskKeysProblem == "" {
+			t.Error("the gateway accepts the secret, and reports nothing")
+		}
+	})
+}
+
+func TestTheKeyringLeavesTheDisksAfterTheMoveToAKeyServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		text := line(KindS3, "first")
+		s := newSite(t, text, 1)
+		g := s.gateways[0]
+		s.start(g)
+		noError(t, g.Check(t.Context()))
+		s.kill(g)
+		g.vault, _ = Parse([]byte(line(KindS3, "server")))
+		s.start(g)
+		if time.Sleep(time.Minute); s.recovered("first secret") != text {
+			t.Fatal("data needs the keyring, but the disks have dropped it")
+		}
+		_, err := UpdateRoster(t.Context(), s.rows, func(r *Roster) error { r.Accepted[0].Unused = time.Now(); return nil })
+		noError(t, err)
+		if time.Sleep(time.Minute); s.sealed().HasKeyring || !bytes.Equal(s.sealed().NamesKey(t.Context(), nil, "", g.vault), s.maps().NamesKey()) {
+			t.Error("want the disks to have no keyring, and the key server to open their names")
+		}
+	})
+}
+
+func TestAGatewayWithoutKeysStillRenewsTheSecret(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, line(KindS3, "first"), 1)
+		g := s.gateways[0]
+		s.start(g)
+		noError(t, g.Check(t.Context()))
+		s.kill(g)
+		_, err := UpdateRoster(t.Context(), s.rows, func(r *Roster) error { r.Abandon("first", nil); return nil })
+		noError(t, err)
+		g.path, g.secret = "", "second secret"
+		s.start(g)
+		if time.Sleep(5 * time.Second); !bytes.Equal(s.sealed().NamesKey(t.Context(), nil, "second secret", nil), s.maps().NamesKey()) {
+			t.Errorf("the new secret does not open the names: %+v", g.Report())
+		}
+	})
+}
+
 func TestKeyringOffTheDisks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		text := line(KindS3, "first")
@@ -261,9 +316,17 @@ func TestKeyringOffTheDisks(t *testing.T) {
 
 // All state went back to before a rotation, and to before the upgrade.
 func TestAnOlderKeyringDoesNotReplaceThatOnTheDisks(t *testing.T) {
+	testOlderKeyring(t, false)
+	testOlderKeyring(t, true)
+}
+
+func testOlderKeyring(t *testing.T, firstRemoved bool) {
 	synctest.Test(t, func(t *testing.T) {
-		older := line(KindS3, "first")
-		newer := older + line(KindS3, "second")
+		first, second := line(KindS3, "first"), line(KindS3, "second")
+		older, newer := first, first+second
+		if firstRemoved {
+			newer = second
+		}
 		s := newSite(t, newer, 1)
 		g := s.gateways[0]
 		s.start(g)
@@ -277,7 +340,7 @@ func TestAnOlderKeyringDoesNotReplaceThatOnTheDisks(t *testing.T) {
 		if problem := g.Report().DiskKeysProblem; s.recovered("first secret") != newer || !strings.Contains(problem, "ashlar keyring recover") || s.maps().Keys.Names != names {
 			t.Fatalf("the disks have %q; the gateway reports %q", s.recovered("first secret"), problem)
 		}
-		g.write(t, newer)
+		g.write(t, first+second)
 		if time.Sleep(10 * time.Second); g.Report().DiskKeysProblem != "" {
 			t.Errorf("with the newer keyring: %+v", g.Report())
 		}

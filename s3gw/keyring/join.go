@@ -68,7 +68,7 @@ func (l *Live) Join(c Cluster) (run func(context.Context)) {
 		var wg sync.WaitGroup
 		wg.Go(func() { l.followFile(ctx, c.Log) })
 		if c.SetDiskKeys != nil {
-			wg.Go(func() { (&diskKeeper{Live: l, Cluster: c, had: map[string]bool{}}).run(ctx) })
+			wg.Go(func() { (&diskKeeper{Live: l, Cluster: c}).run(ctx) })
 		}
 		(&member{Live: l, Cluster: c}).followRoster(ctx)
 		wg.Wait()
@@ -181,6 +181,7 @@ func (m *member) round(ctx context.Context, cluster *topology.Map) error {
 	found, compared := comparison{generation: cluster.Generation}, false
 	var sought []Key
 	roster, err := UpdateRoster(ctx, m.fenced(), func(r *Roster) error {
+		m.noteKnown(r, file)
 		err := m.compare(ctx, r, file, cluster)
 		found.mismatch = nil
 		if errors.As(err, &found.mismatch) || err != nil {

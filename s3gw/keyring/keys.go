@@ -49,12 +49,12 @@ func (r *Ring) Keys() []Key { return r.keys }
 
 // IsOlder reports whether the keys of a file are an earlier state of another file's. Keys are
 // appended, so the other has a further key after the first one's last.
-func IsOlder[K comparable](keys, than []K) bool {
+func IsOlder(keys, than []Key) bool {
 	if len(keys) == 0 {
 		return len(than) > 0
 	}
 	i := slices.Index(than, keys[len(keys)-1])
-	return i >= 0 && slices.ContainsFunc(than[i:], func(k K) bool { return !slices.Contains(keys, k) })
+	return i >= 0 && slices.ContainsFunc(than[i:], func(k Key) bool { return !slices.Contains(keys, k) })
 }
 
 // Selected returns the key that Seal uses for a mode and name, the zero Key if there is none.

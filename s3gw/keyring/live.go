@@ -27,7 +27,7 @@ type Live struct {
 	// BeforeLoad, if set, must succeed before a changed file is used. Its error appears in the
 	// cluster's status. Set it before Join.
 	BeforeLoad func() error
-	// OffDisks keeps the keyring off the data disks, as Vault does. Set it before Join.
+	// OffDisks keeps the keyring off the data disks. Set it before Join.
 	OffDisks bool
 
 	disks  diskState

@@ -134,8 +134,11 @@ func digestsOf(keys []Key) (digests []string) {
 	return digests
 }
 
-// IsNewerThan reports whether the keyring that was sealed has gained a key since a copy was made.
-func (s *Sealed) IsNewerThan(ring *Ring) bool { return IsOlder(digestsOf(ring.keys), s.Digests) }
+// HasMoreThan reports whether the keyring that was sealed has a key that another one lacks.
+func (s *Sealed) HasMoreThan(ring *Ring) bool {
+	has := digestsOf(ring.keys)
+	return slices.ContainsFunc(s.Digests, func(digest string) bool { return !slices.Contains(has, digest) })
+}
 
 // has reports whether a key was in the keyring that was sealed.
 func (s *Sealed) has(k Key) bool { return slices.Contains(s.Digests, k.Digest) }

@@ -215,6 +215,7 @@ newest map from the data disks.`,
 	addDiskSources(cmd, &r.Run, "listen-rpc `addresses` of daemons (default: this server's); with --from-disks, those of ashlar recover serve")
 	config := cmd.Flags().String("config", filepath.Join(connect.ConfigDir, "placement.toml"), "configuration `file` of the member that is left")
 	fromDisks := cmd.Flags().Bool("from-disks", false, "read the cluster map from the data disks")
+	cmd.Flags().StringVar(&r.KeyringFile, "keyring", "", "with --from-disks: `file` of encryption keys that opens the map (default: keyring-file of gateway.toml)")
 	cmd.Flags().BoolVar(&r.DryRun, "dry-run", false, "say what would be done, and change nothing")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if !cmd.Flags().Changed("config") {

@@ -9,8 +9,8 @@ import (
 	"ashlar/tools/internal/recovery"
 )
 
-// recoveredKeyring returns the text of the cluster's keyring: that of a file if there is one and the data disks
-// have no newer one, and otherwise theirs. The secret that opens it stays the root secret.
+// recoveredKeyring returns the text of the cluster's keyring: that of a file if there is one and it has all
+// keys of the data disks, and otherwise theirs. The secret that opens it stays the root secret.
 func (r *Installer) recoveredKeyring(ctx context.Context, path string, sealed *recovery.DiskKeys) ([]byte, error) {
 	onDisks := sealed != nil && sealed.HasKeyring
 	var text []byte
@@ -20,7 +20,7 @@ func (r *Installer) recoveredKeyring(ctx context.Context, path string, sealed *r
 		if err != nil {
 			return nil, invalid("--keyring: %w", err)
 		}
-		if text = given; !onDisks || !sealed.IsNewerThan(ring) {
+		if text = given; !onDisks || !sealed.HasMoreThan(ring) {
 			return text, nil
 		}
 	case sealed == nil:
@@ -36,7 +36,7 @@ func (r *Installer) recoveredKeyring(ctx context.Context, path string, sealed *r
 	}
 	opened, err := r.openKeys(ctx, sealed, ask)
 	if err != nil && text != nil { // the journal shows whether the copy is enough
-		r.Say("The data disks have a newer keyring than %s. To use it, name the root secret with --root-secret-file.", path)
+		r.Say("The data disks have keys that %s lacks. To use their keyring, name the root secret with --root-secret-file.", path)
 		return text, nil
 	} else if err != nil {
 		return nil, err

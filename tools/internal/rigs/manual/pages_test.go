@@ -67,7 +67,7 @@ func TestPages(t *testing.T) {
 		r.await("ashlar status", "^HEALTHY", passing)
 		for page := range strings.SplitSeq(*only, ",") {
 			if page == "tasks/undelete.md" {
-				r.await("ashlar status --json", `"feature_level": ?6`, "")
+				r.await("ashlar status --json", `"feature_level": ?7`, "")
 				deleteByMistake()
 			}
 			if page == compressionPage {
@@ -87,7 +87,7 @@ func TestPages(t *testing.T) {
 	r.show("tasks/identity.md", "Users and access keys", 0)
 	r.show("tasks/audit.md", "Read the log", 0)
 	r.show("tasks/quotas.md", "Bucket quotas", 0)
-	r.await("ashlar status --json", `"feature_level": ?6`, "")
+	r.await("ashlar status --json", `"feature_level": ?7`, "")
 	r.show("tasks/accounts.md", "Create an account", 0)
 	r.show("tasks/accounts.md", "Limits", 0)
 	r.show("tasks/accounts.md", "Replace the root key", 0)
@@ -183,7 +183,7 @@ const (
 
 // storeDump creates the bucket that compressionPage converts.
 func (r *reader) storeDump() {
-	r.await("ashlar status --json", `"feature_level": ?6`, "")
+	r.await("ashlar status --json", `"feature_level": ?7`, "")
 	r.run("ashlar bucket create dumps && seq 1000000 | aws s3 cp - s3://dumps/numbers.txt")
 }
 
