@@ -185,13 +185,13 @@ objects, if they need that. If two containers have lost their disks too, the las
 lost, and the command needs --accept-data-loss. It changes nothing in a store that works.
 
 For a single container, run this in place of the default command, with an empty volume, the
-store's devices and a copy of its keyring. Then start the container as usual.
+store's devices and its usual variables. Then start the container as usual.
 
 If it is interrupted, run it again.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return leadRecovery(cmd, &r, true) },
 	}
-	cmd.Flags().StringVar(&r.KeyringFile, "keyring", "", "`file` with the store's encryption keys (default: the volume's)")
+	cmd.Flags().StringVar(&r.KeyringFile, "keyring", "", "`file` with the store's encryption keys (default: those on the volume or the disks)")
 	cmd.Flags().BoolVar(&r.AcceptDataLoss, "accept-data-loss", false, "continue despite the losses that the findings list")
 	cmd.Flags().BoolVar(&r.AcceptMissingKeys, "accept-missing-keys", false, "continue although the keyring does not open everything")
 	return cmd

@@ -250,16 +250,26 @@ func onDevices(t *testing.T, s store) {
 	s.volume, s.devices = newVolume(t), s.devices[1:]
 	s.run(t).exits(3, "run `ashlar recover`")
 	recovery := s
-	recovery.command = strings.Fields("ashlar recover --dry-run --json --accept-missing-keys")
+	recovery.command = strings.Fields("ashlar recover --dry-run --json")
 	recovery.run(t).exits(0, `"outcome":"planned"`)
 	s.run(t).exits(3, "whose configuration is not on this volume")
 	recovery.command, recovery.args = nil, []string{"recover"}
-	recovery.run(t).exits(3, "keyring")
-	s.run(t).exits(3, "a recovery has not finished")
+	recovery.with("ASHLAR_SECRET_KEY=another-secret").run(t).exits(3, "no variable opens the keyring")
+	recovery.run(t).exits(0, "start the container as usual")
+
+	// The volume is lost again, and a copy of the keyring takes the place of the root secret.
+	s.volume = newVolume(t)
+	recovery = s.with("ASHLAR_SECRET_KEY=another-secret")
 	recovery.args, recovery.mounts = []string{"recover", "--keyring", "/tmp/keyring"}, map[string]string{"/tmp": lost + "/config"}
 	check(t, os.Chmod(lost+"/config/keyring", 0o644))
 	recovery.run(t).exits(2, "chown 65532")
 	check(t, os.Chmod(lost+"/config/keyring", 0o600))
+	right, err := os.ReadFile(lost + "/config/keyring")
+	check(t, err)
+	check(t, os.WriteFile(lost+"/config/keyring", []byte("sse-s3 first "+strings.Repeat("E", 43)+"=\n"), 0o600))
+	recovery.run(t).exits(3, "keyring")
+	s.run(t).exits(3, "a recovery has not finished")
+	check(t, os.WriteFile(lost+"/config/keyring", right, 0o600))
 	recovery.run(t).exits(0, "start the container as usual")
 	check(t, os.WriteFile(lost+"/config/keyring", []byte("sse-s3 first "+strings.Repeat("A", 43)+"=\n"), 0o600))
 	recovery.run(t).exits(3, "--keyring differs")

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"strings"
@@ -56,6 +57,16 @@ func withSuppliedKey(t *testing.T, s store) {
 	s = s.with("ASHLAR_CLUSTER_SECRET=" + second)
 	s.run(t).exits(3, "ASHLAR_PREVIOUS_KEY")
 	s.with("ASHLAR_PREVIOUS_KEY=" + first).run(t).healthy().stop()
+	c = s.run(t).healthy()
+	get(t, c.s3("ADMIN", rootSecret))
+	c.stop()
+
+	// Only the disk is left. It has the added key, which the root secret must not open.
+	check(t, errors.Join(os.RemoveAll(s.volume+"/config"), os.RemoveAll(s.volume+"/state")))
+	recovery := s
+	recovery.command = []string{ashlar, "recover"}
+	recovery.with("ASHLAR_CLUSTER_SECRET=").run(t).exits(3, "no variable opens the keyring")
+	recovery.run(t).exits(0, "start the container as usual")
 	c = s.run(t).healthy()
 	get(t, c.s3("ADMIN", rootSecret))
 	c.stop()

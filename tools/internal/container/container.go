@@ -254,6 +254,9 @@ func (c *container) prepare(ctx context.Context) error {
 	if err == nil {
 		code, disks := c.Record.Plan.Large, len(c.Record.Unclaimed)
 		survives := strings.Replace(setup.Shape{Servers: 1, Disks: disks}.Survives(code), "system disk needs `ashlar setup --", "volume needs `ashlar ", 1)
+		if key := c.env.supplied.Current; key != nil {
+			survives = strings.Replace(survives, "the root secret", key.From, 1)
+		}
 		c.Say("Creating a store on %s with the erasure code %v. It survives %s.", ui.Count(disks, "disk"), code, survives)
 	}
 	return err

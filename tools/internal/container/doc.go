@@ -6,7 +6,7 @@
 //	environment.go, config.go     the variables, and the configuration files that follow from them
 //	volume*.go, layout.go         the volume and its disks
 //	variables.go, check.go        unknown variables, and `ashlar config check`
-//	key*.go                       the keyring and its copies
+//	key*.go, diskkeys.go          the keyring and its copies
 //	supplied.go, sealing.go       keys from outside, and the files that they seal
 //	buckets.go, parity.go         the buckets and the redundancy that variables ask for
 //	minio*.go                     a start with MinIO's command and paths

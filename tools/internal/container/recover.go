@@ -25,7 +25,8 @@ type RecoverSteps struct {
 	// CheckFiles is called when the volume is held, and before any service starts.
 	CheckFiles func() error
 	// Preview is set for a dry run. If the volume has no placement member to start, it replaces Rebuild.
-	Preview func(ctx context.Context, disks []string) error
+	// The keyring is nil unless it comes from KeyringFile or from the disks.
+	Preview func(ctx context.Context, disks []string, keyring []byte) error
 	// Rebuild is `ashlar recover` on a server.
 	Rebuild func(ctx context.Context, startDaemon func() error) error
 }
@@ -55,11 +56,16 @@ func (c *container) recover(ctx context.Context, steps RecoverSteps, memberDamag
 	if err != nil {
 		return err
 	}
+	if ring == nil && (c.Record == nil || c.Record.Container.Recovering) {
+		if ring, err = c.keyringOfDisks(ctx); err != nil {
+			return err
+		}
+	}
 	dryRun := steps.Preview != nil
 	if dryRun && (prepare != nil || !c.hasMember()) {
-		return steps.Preview(ctx, c.diskPatterns())
+		return steps.Preview(ctx, c.diskPatterns(), ring)
 	}
-	if ring != nil { // this needs the record
+	if steps.KeyringFile != "" { // this needs the record
 		prepare = append(prepare, func(context.Context) error { return c.checkNoNewerCopy(ring) })
 	}
 	if !dryRun {
@@ -106,7 +112,7 @@ func (c *container) diagnose(ctx context.Context, problem func(string), memberDa
 	if c.Record.Container.Restoring != nil {
 		return nil, errRestoring
 	}
-	if err := c.CheckState("move the folders config and state out of the volume, and run `ashlar recover --keyring FILE` with the keyring from config"); err != nil {
+	if err := c.CheckState("move the folders config and state out of the volume, and run `ashlar recover`"); err != nil {
 		return nil, err
 	}
 	found, err := c.Devices(ctx, c.Record.Plan.ID)
@@ -136,7 +142,7 @@ func (c *container) setMemberAside(context.Context) error {
 // agreeToRecover claims nothing. The erasure codes come from the disks later.
 func (c *container) agreeToRecover(ctx context.Context) error {
 	if err := c.CheckUnused(); err != nil {
-		return denied("%s and %s must be empty: move their content away, and name the keyring with --keyring", c.ConfigDir, c.StateDir)
+		return denied("%s and %s must be empty: move their content away", c.ConfigDir, c.StateDir)
 	}
 	found, err := c.Devices(ctx, ashlar.ClusterID{})
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"ashlar/internal/moments"
 	"ashlar/placement"
 	"ashlar/placement/health"
+	"ashlar/s3gw/keyring"
 	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/container"
@@ -239,9 +240,13 @@ func (r *Recovery) inRunning(ctx context.Context, running *container.Running) (*
 }
 
 // previewFromDisks is the dry run of a volume without a quorum.
-func (r *Recovery) previewFromDisks(ctx context.Context, disks []string) error {
+func (r *Recovery) previewFromDisks(ctx context.Context, disks []string, ring []byte) error {
 	r.Devices, r.WorkDir = disks, cmp.Or(r.WorkDir, WorkDirDefault)
-	if err := r.readKeyring(filepath.Join(connect.ConfigDir, "keyring")); err != nil {
+	err := r.readKeyring(filepath.Join(connect.ConfigDir, "keyring"))
+	if err == nil && ring != nil {
+		r.Keyring, err = keyring.Parse(ring)
+	}
+	if err != nil {
 		return err
 	}
 	return r.Prepare(ctx)
