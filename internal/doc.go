@@ -13,6 +13,7 @@
 // Agreements between services and commands:
 //
 //   - diskstate names the states of a disk.
+//   - namekey encrypts the names that a data disk holds.
 //   - diskloan lets a command borrow a disk from its daemon.
 //   - volumefault recognizes the errors of a faulty drive or file system.
 //   - moments recognizes a state directory over which a backup was unpacked.

@@ -189,6 +189,8 @@ func (r *recovery) storeAnchor(a format.Anchor) error {
 			stored = stored || ok
 		}
 	}
+	l.anchor.Anchor = a
+	l.anchor.encrypted.Store(a.Encrypted)
 	return l.timed(r.ctx, l.dev.Flush)
 }
 

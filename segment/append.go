@@ -96,6 +96,11 @@ func (l *Log) Append(ctx context.Context, rec *Record) error {
 	if bytes > l.recordMax() {
 		return l.fail("append", rec.Key, ashlar.Invalid, fmt.Errorf("%d bytes do not fit a segment of %d", bytes, l.segBytes))
 	}
+	if rec.NamesKey != 0 {
+		if err := l.admitEncrypted(ctx, rec); err != nil {
+			return err
+		}
+	}
 	if l.opt.Rotating && isRepair(ctx) {
 		return l.appendRepair(ctx, rec, bytes)
 	}

@@ -97,6 +97,7 @@ func (w *writer) encodeRecord(r *request, p []byte, offset uint32, done func(n i
 		data = r.rec.Data
 		h.DataBytes, h.Code, h.Group = uint32(len(data)), r.rec.Code, r.rec.Group
 		h.StripeBytes, h.Owner, h.Written = r.rec.StripeBytes, r.rec.Owner, unixNano(r.rec.Written)
+		h.NamesKey = r.rec.NamesKey
 	} else {
 		h.Written = l.opt.hooks.now().UnixNano()
 	}

@@ -162,6 +162,7 @@ type Log struct {
 	room    room
 	space   space
 
+	anchor    currentAnchor
 	unsettled unsettled
 	vanished  vanished
 	remnants  sync.Map // []remnant by Key; only Open adds to it: see remnants.go
@@ -418,6 +419,8 @@ func (l *Log) shutdown() error {
 		l.running.Wait()
 		l.compact.work.Lock()
 		defer l.compact.work.Unlock()
+		l.anchor.writing.Lock()
+		defer l.anchor.writing.Unlock()
 		close(ended)
 	}()
 	timer := time.NewTimer(l.opt.IOTimeout)

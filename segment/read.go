@@ -297,7 +297,7 @@ func (l *Log) decodeHeader(r *row, p []byte) (Record, error) {
 	if !l.isAt(&h, r) {
 		return Record{}, format.ErrAbsent
 	}
-	return Record{Key: r.key(), Group: h.Group, Code: h.Code, StripeBytes: h.StripeBytes, Owner: h.Owner,
+	return Record{Key: r.key(), Group: h.Group, Code: h.Code, StripeBytes: h.StripeBytes, Owner: h.Owner, NamesKey: h.NamesKey,
 		Written: time.Unix(0, h.Written).UTC()}, nil
 }
 

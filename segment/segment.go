@@ -88,6 +88,9 @@ type Record struct {
 	// StripeBytes is the length of the stripe's user data.
 	StripeBytes uint32
 	Owner       ashlar.Owner
+	// NamesKey, if not zero, is the id of the key with which Owner.Bucket and Owner.Key are encrypted.
+	// The log only keeps it. Package daemon/piece encrypts and decrypts.
+	NamesKey uint32
 	// Written has nanosecond resolution; the zero time is stored as Unix 0.
 	Written time.Time
 	// Data is borrowed: it is not touched after Append returned.

@@ -42,6 +42,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/internal/loop"
+	"ashlar/daemon/piece"
 	"ashlar/daemon/rollcall"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
@@ -108,6 +109,7 @@ type Config struct {
 
 // Mover works for the disks of one host. It is safe for concurrent use.
 type Mover struct {
+	owners     piece.Owners
 	cfg        Config
 	wake       chan struct{} // of capacity 1
 	done       atomic.Uint64 // bytes that were moved

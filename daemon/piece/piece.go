@@ -59,7 +59,8 @@ var (
 // Store is the disks of one host. It implements wire.Pieces and is safe for
 // concurrent use.
 type Store struct {
-	maps func() *topology.Map
+	maps   func() *topology.Map
+	owners Owners
 	// Stored, if set before the store is used, is told of every piece that a disk
 	// took. It must not block, and may not keep Data.
 	Stored func(*wire.Piece)
@@ -157,12 +158,17 @@ func (s *Store) PutPiece(ctx context.Context, p *wire.Piece) error {
 	if err != nil {
 		return err
 	}
+	owner, namesKey, err := s.storedOwner(ctx, p)
+	if err != nil {
+		return err
+	}
 	err = log.Append(ctx, &segment.Record{
 		Key:         key(p.PieceID),
 		Group:       p.Group,
 		Code:        p.Code,
 		StripeBytes: p.StripeBytes,
-		Owner:       p.Owner,
+		Owner:       owner,
+		NamesKey:    namesKey,
 		Written:     p.Written,
 		Data:        p.Data,
 	})
@@ -201,9 +207,10 @@ func (s *Store) DescribePiece(ctx context.Context, r wire.PieceRange) (wire.Piec
 	if err != nil {
 		return wire.Piece{}, wrap(op, r.PieceID, err)
 	}
+	owner, encrypted := s.owners.Of(s.maps(), &rec)
 	return wire.Piece{
 		PieceID: r.PieceID, Disk: r.Disk, Epoch: r.Epoch, Group: rec.Group, Code: rec.Code,
-		StripeBytes: rec.StripeBytes, Owner: rec.Owner, Written: rec.Written,
+		StripeBytes: rec.StripeBytes, Owner: owner, Encrypted: encrypted, Written: rec.Written,
 	}, nil
 }
 

@@ -55,6 +55,9 @@ func (w *work) describe(i int) (told wire.Piece, err error) {
 		told, err = w.describeAt(i, at)
 		return err
 	})
+	if err == nil && told.Encrypted.NamesKey != 0 {
+		w.encrypted = told.Encrypted
+	}
 	return told, err
 }
 
@@ -191,7 +194,7 @@ func (w *work) owned() (miss stripe.Missed, failure error) {
 	if miss.Owner == (ashlar.Owner{}) && failure == nil { // the headers of all sources are damaged
 		miss.Owner, _ = w.owner()
 	}
-	if miss.Owner != (ashlar.Owner{}) || backoff.Pause(w.job.failures-1) == pauseMax {
+	if miss.Owner != (ashlar.Owner{}) || w.encrypted.NamesKey != 0 || backoff.Pause(w.job.failures-1) == pauseMax {
 		return miss, nil
 	}
 	return miss, failure

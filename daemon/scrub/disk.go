@@ -313,7 +313,10 @@ func (d *disk) noteFound(i int, offset int64, key segment.Key, details ...any) {
 func (d *disk) missed(ctx context.Context, key segment.Key) (m stripe.Missed, owned bool, err error) {
 	m.PieceID = wire.PieceID{Stripe: key.Stripe, Index: key.Piece}
 	if rec, err := d.disk.Log.Describe(ctx, key); err == nil {
-		m.Code, m.StripeBytes, m.Owner, m.Written = rec.Code, rec.StripeBytes, rec.Owner, rec.Written
+		m.Code, m.StripeBytes, m.Written = rec.Code, rec.StripeBytes, rec.Written
+		if rec.NamesKey == 0 { // repair asks the hosts for an owner that is encrypted
+			m.Owner = rec.Owner
+		}
 		return m, true, nil
 	}
 	info, err := d.disk.Log.Stat(key)

@@ -14,7 +14,8 @@ import (
 // newer map, with a class that this host does not know yet.
 func (c *Coordinator) class(ctx context.Context, m *topology.Map, req wire.WriteRequest) (*topology.Map, topology.Class) {
 	class, defined := m.Class(req.Class)
-	if !defined && req.Epoch > m.Epoch {
+	mayHideNames := m.NamesKey() != nil && !m.HidesNames() // the disks learn of that by the epoch of the pieces
+	if (!defined || mayHideNames) && req.Epoch > m.Epoch {
 		if newer := c.newer(ctx, req.Epoch-1); newer != nil {
 			m = newer
 			class, _ = m.Class(req.Class)

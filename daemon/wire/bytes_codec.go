@@ -117,12 +117,30 @@ func (c *codec) piece(p *Piece) {
 	integer(c, &p.Group)
 	c.code(&p.Code)
 	integer(c, &p.StripeBytes)
-	c.raw(p.Owner.Bucket[:])
-	c.string(&p.Owner.Key)
-	integer(c, &p.Owner.Part)
-	integer(c, &p.Owner.Offset)
+	c.owner(p)
 	c.time(&p.Written)
 	integer(c, &p.Sum)
+}
+
+// owner codes Owner, or else Encrypted. The id of its key is the upper half of the part, which version 6 rejects.
+func (c *codec) owner(p *Piece) {
+	o := p.Encrypted
+	if o.NamesKey == 0 {
+		o.Owner = p.Owner
+	}
+	part := uint64(o.NamesKey)<<32 | uint64(o.Owner.Part)
+	c.raw(o.Owner.Bucket[:])
+	c.string(&o.Owner.Key)
+	c.uint(&part)
+	integer(c, &o.Owner.Offset)
+	if !c.reading {
+		return
+	}
+	o.NamesKey, o.Owner.Part = uint32(part>>32), uint32(part)
+	p.Owner, p.Encrypted = o.Owner, EncryptedOwner{}
+	if o.NamesKey != 0 {
+		p.Owner, p.Encrypted = ashlar.Owner{}, o
+	}
 }
 
 func (c *codec) pieceRange(r *PieceRange) {

@@ -38,13 +38,23 @@ type Piece struct {
 	Code  ashlar.Code
 	// StripeBytes is the length of the stripe's user data.
 	StripeBytes uint32
-	Owner       ashlar.Owner
-	Written     time.Time
+	// Owner is zero if it is not known: every header was damaged, or the host cannot decrypt it.
+	Owner ashlar.Owner
+	// Encrypted is set in the latter case. A copy of the piece, or another piece of its stripe, is stored with it.
+	Encrypted EncryptedOwner
+	Written   time.Time
 	// Data is borrowed: the callee may not keep it after it returns.
 	Data []byte
 	// Sum is the CRC-32C of Data, computed where the piece was made. Whoever
 	// takes Data off a network verifies it. It may be missing within a process.
 	Sum uint32
+}
+
+// EncryptedOwner is an owner as a record has it, whose Bucket and Key are encrypted.
+type EncryptedOwner struct {
+	// NamesKey is the id of the key, and zero if there is no such owner.
+	NamesKey uint32
+	Owner    ashlar.Owner
 }
 
 // PieceRange asks for bytes of one piece.

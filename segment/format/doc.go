@@ -1,4 +1,5 @@
-// Package format is the log on a device, byte for byte: version 1.
+// Package format is the log on a device, byte for byte: version 1, and version 2 of
+// the anchor and the record header.
 //
 // Everything behind a disk's label is described here, and everything that is
 // described here is encoded and decoded here and nowhere else (but for
@@ -54,6 +55,11 @@
 //	    72     8  every generation of earlier runs is below this
 //	    80     8  time of the opening
 //	    88    40  reserved
+//
+// Version 2 has the same fields. It says that the log may hold records of version 2,
+// which a search by an older release would drop as noise. Before the first such record,
+// the anchor is written once more, as version 2 and with the next count. All later ones
+// have version 2 too.
 //
 // # Segment
 //
@@ -146,6 +152,12 @@
 //	    88     8  time written
 //	    96    16  bucket id
 //	   112     …  key, zeros up to a multiple of 8
+//
+// In version 2 the bucket id and the key are encrypted, as one string of the same
+// length (package internal/namekey). Only pieces have that version. It differs here:
+//
+//	78     4  id of the names key, not zero
+//	82     6  offset of the stripe in the object or part
 //
 // A tombstone has type, piece, stripe, sequence number and time; all else is
 // zero and it has no data. It says that every record of its stripe and piece

@@ -9,9 +9,14 @@ import (
 	"ashlar"
 )
 
-// Version is the version of every structure that this package writes, and the
-// only one that it reads.
+// Version is the version of every structure, unless it has versionEncrypted.
 const Version = 1
+
+// versionEncrypted is that of a record with an encrypted owner, and of the anchor of a log that has any.
+const versionEncrypted = 2
+
+// EncryptedOffsetMax bounds Owner.Offset in a record with an encrypted owner.
+const EncryptedOffsetMax = 1<<48 - 1
 
 // Lengths in bytes. They are part of the format.
 const (
@@ -63,9 +68,14 @@ type Life struct {
 func diskSeed(disk ashlar.DiskID) uint32 { return crc32.Checksum(disk[:], castagnoli) }
 
 // seal writes the common twelve bytes; all else in p must be in place.
-func seal(p []byte, magic string, seed uint32) {
+func seal(p []byte, magic string, seed uint32) { sealAs(p, magic, seed, false) }
+
+func sealAs(p []byte, magic string, seed uint32, encrypted bool) {
 	copy(p, magic)
 	le.PutUint16(p[4:], Version)
+	if encrypted {
+		le.PutUint16(p[4:], versionEncrypted)
+	}
 	le.PutUint16(p[6:], uint16(len(p)))
 	le.PutUint32(p[8:], sum(p, seed))
 }
@@ -87,7 +97,7 @@ func open(p []byte, magic string, lenMin, lenMax int, seed uint32) ([]byte, erro
 	if le.Uint32(p[8:]) != sum(p, seed) {
 		return nil, ErrSum
 	}
-	if v := le.Uint16(p[4:]); v != Version {
+	if v := le.Uint16(p[4:]); v != Version && (v != versionEncrypted || magic != anchorMagic && magic != recordMagic) {
 		return nil, fmt.Errorf("%s version %d: %w", magic, v, ErrVersion)
 	}
 	if n < lenMin || n > lenMax {
@@ -95,6 +105,8 @@ func open(p []byte, magic string, lenMin, lenMax int, seed uint32) ([]byte, erro
 	}
 	return p, nil
 }
+
+func isEncrypted(p []byte) bool { return le.Uint16(p[4:]) == versionEncrypted }
 
 func zero(p []byte) bool {
 	for _, b := range p {

@@ -48,10 +48,23 @@ func images() map[string][]byte {
 	b.Encode(m["batch"], testLife.Disk)
 	m["record-piece"] = encodeRecord(&testRec)
 	m["record-tombstone"] = encodeRecord(&testTomb)
+	a.Encrypted = true
+	m["anchor"+encrypted] = make([]byte, AnchorBytes)
+	a.Encode(m["anchor"+encrypted])
+	m["record"+encrypted] = encodeRecord(encryptedRecord())
 	t := Trailer{Life: testLife, Segment: 12, End: 0xb000, SequenceLow: 77, SequenceTop: 78, SegmentSum: 0x1122334455667788, Sealed: 1_700_000_002_000_000_000}
 	m["footer"] = make([]byte, FooterBytes(2, 512))
 	EncodeFooter(m["footer"], &t, []Entry{EntryOf(&testRec), EntryOf(&testTomb)}, testSegment, 512)
 	return m
+}
+
+// encrypted ends the names of the images of version 2.
+const encrypted = "-encrypted"
+
+func encryptedRecord() *Record {
+	r := testRec
+	r.NamesKey, r.Owner.Offset, r.DataBytes = 0xa1b2c3d4, 0xf1f2f3f4f5f6, 5
+	return &r
 }
 
 func encodeRecord(r *Record) []byte {
@@ -84,10 +97,13 @@ func dump(p []byte) string {
 	return b.String()
 }
 
-// TestGolden holds the bytes of version 1 for ever.
+// TestGolden holds the bytes of every version for ever.
 func TestGolden(t *testing.T) {
 	for name, p := range images() {
 		path := filepath.Join("testdata", "v1-"+name+".hex")
+		if strings.HasSuffix(name, encrypted) {
+			path = filepath.Join("testdata", "v2-"+name+".hex")
+		}
 		got := dump(p)
 		if *rewrite {
 			if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
@@ -113,6 +129,14 @@ func TestRoundTrip(t *testing.T) {
 	}
 	if r, err = DecodeRecord(m["record-tombstone"], testLife.Disk); err != nil || r != testTomb {
 		t.Errorf("tombstone: %+v, %v", r, err)
+	}
+	if r, err = DecodeRecord(m["record"+encrypted], testLife.Disk); err != nil || r != *encryptedRecord() {
+		t.Errorf("record of version 2: %+v, %v", r, err)
+	}
+	for name, want := range map[string]bool{"anchor": false, "anchor" + encrypted: true} {
+		if a, err := DecodeAnchor(m[name]); err != nil || a.Encrypted != want {
+			t.Errorf("%s: %+v, %v", name, a, err)
+		}
 	}
 	f := m["footer"]
 	tr, err := DecodeTrailer(f[len(f)-512:])
@@ -174,7 +198,7 @@ func TestSizes(t *testing.T) {
 func decodeAny(name string, p []byte) error {
 	var err error
 	switch {
-	case name == "anchor":
+	case strings.HasPrefix(name, "anchor"):
 		_, err = DecodeAnchor(p)
 	case strings.HasPrefix(name, "header"):
 		_, err = DecodeHeader(p)
@@ -270,14 +294,22 @@ func TestVersionAndReserved(t *testing.T) {
 			return decodeAny(name, q)
 		}
 		newer := append([]byte(nil), p[:n]...)
-		le.PutUint16(newer[4:], 2)
+		version := uint16(2)
+		if magic == anchorMagic || magic == recordMagic {
+			version = 3
+		}
+		le.PutUint16(newer[4:], version)
 		le.PutUint32(newer[8:], sum(newer, seed))
 		if err := decode(newer); err == nil || !strings.Contains(err.Error(), ErrVersion.Error()) {
-			t.Errorf("%s of version 2: %v", name, err)
+			t.Errorf("%s of version %d: %v", name, version, err)
 		}
 		reserved := map[string]int{anchorMagic: 60, headerMagic: 100, batchMagic: 50, recordMagic: 78, trailerMagic: 127}[magic]
 		odd := append([]byte(nil), p[:n]...)
-		odd[reserved] = 1
+		if name == "record"+encrypted { // it has no reserved byte, but must name a key
+			clear(odd[78:82])
+		} else {
+			odd[reserved] = 1
+		}
 		le.PutUint32(odd[8:], sum(odd, seed))
 		if err := decode(odd); err == nil || !strings.Contains(err.Error(), ErrField.Error()) {
 			t.Errorf("%s with a reserved byte set: %v", name, err)

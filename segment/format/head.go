@@ -20,6 +20,8 @@ type Anchor struct {
 	SequenceMin  uint64 // earlier runs used smaller ones only
 	GenerationMin,
 	Opened uint64
+	// Encrypted says that records may have encrypted owners.
+	Encrypted bool
 }
 
 // Encode writes the anchor to p[:AnchorBytes].
@@ -35,7 +37,7 @@ func (a *Anchor) Encode(p []byte) {
 	le.PutUint64(p[64:], a.SequenceMin)
 	le.PutUint64(p[72:], a.GenerationMin)
 	le.PutUint64(p[80:], a.Opened)
-	seal(p, anchorMagic, 0)
+	sealAs(p, anchorMagic, 0, a.Encrypted)
 }
 
 // DecodeAnchor reads the anchor at the start of p.
@@ -49,6 +51,7 @@ func DecodeAnchor(p []byte) (Anchor, error) {
 		Count: le.Uint64(p[32:]), Run: le.Uint64(p[40:]),
 		SegmentBytes: le.Uint64(p[48:]), Segments: le.Uint32(p[56:]),
 		SequenceMin: le.Uint64(p[64:]), GenerationMin: le.Uint64(p[72:]), Opened: le.Uint64(p[80:]),
+		Encrypted: isEncrypted(p),
 	}
 	return a, fields(anchorMagic,
 		powerOfTwo(int64(a.BlockBytes), BlockBytesMin, BlockBytesMax),

@@ -29,6 +29,8 @@ type Record struct {
 	StripeBytes      uint32
 	Owner            ashlar.Owner
 	Written          int64
+	// NamesKey, if not zero, is the id of the key with which the owner's bucket and key are encrypted.
+	NamesKey uint32
 }
 
 // HeadBytes is the length of the encoded header: fixed part, key and pad.
@@ -66,10 +68,14 @@ func (r *Record) Encode(p []byte, disk ashlar.DiskID) {
 	le.PutUint32(p[72:], r.Owner.Part)
 	le.PutUint16(p[76:], uint16(len(r.Owner.Key)))
 	le.PutUint64(p[80:], r.Owner.Offset)
+	if r.NamesKey != 0 {
+		le.PutUint64(p[80:], r.Owner.Offset<<16)
+		le.PutUint32(p[78:], r.NamesKey)
+	}
 	le.PutUint64(p[88:], uint64(r.Written))
 	copy(p[96:], r.Owner.Bucket[:])
 	copy(p[RecordBytes:], r.Owner.Key)
-	seal(p, recordMagic, diskSeed(disk))
+	sealAs(p, recordMagic, diskSeed(disk), r.NamesKey != 0)
 }
 
 // DecodeRecord reads the record header at the start of p. The caller compares
@@ -94,10 +100,15 @@ func DecodeRecord(p []byte, disk ashlar.DiskID) (Record, error) {
 			Part: le.Uint32(p[72:]), Offset: le.Uint64(p[80:]),
 		},
 	}
+	fitsVersion := zero(p[78:80])
+	if isEncrypted(p) {
+		r.NamesKey, r.Owner.Offset = le.Uint32(p[78:]), r.Owner.Offset>>16
+		fitsVersion = r.NamesKey != 0 && r.Type == Piece
+	}
 	return r, fields(recordMagic,
 		r.Type == Piece || r.Type == Tombstone && r.DataBytes == 0 && keyBytes == 0,
 		r.Sequence > 0, r.DataBytes <= SegmentBytesMax, r.Offset%RecordAlign == 0,
-		zero(p[78:80]), zero(p[RecordBytes+keyBytes:]))
+		fitsVersion, zero(p[RecordBytes+keyBytes:]))
 }
 
 // CellSeed starts the checksums of the cells of one record.

@@ -55,6 +55,9 @@ It reads at full speed. Besides --memory, it needs memory for two segments, and 
 		}
 		if here || cmd.Flags().Changed("dir") || target.Admin != "" || len(target.Members) > 0 {
 			opt.Refers = func(ctx context.Context, all []inspect.Stripe) ([]bool, error) { return refers(ctx, target, all) }
+			opt.Decrypt = func(ctx context.Context, all []inspect.Stripe) ([]inspect.Stripe, error) {
+				return decryptOwners(ctx, target, all)
+			}
 		}
 		opt.Progress = func(read, all int) { bar.Set(uint64(read), uint64(all), "read %d of %d segments", read, all) }
 		v, err := inspect.Verify(cmd.Context(), devices, opt)
@@ -78,14 +81,31 @@ It reads at full speed. Besides --memory, it needs memory for two segments, and 
 
 // refers asks the running cluster whether anything refers to stripes.
 func refers(ctx context.Context, target connect.Target, all []inspect.Stripe) (refers []bool, err error) {
+	err = askAbout(ctx, target, operate.StripeRefers, all, &refers)
+	return refers, err
+}
+
+// decryptOwners asks the running cluster for the owners of stripes whose records have them encrypted.
+func decryptOwners(ctx context.Context, target connect.Target, all []inspect.Stripe) ([]inspect.Stripe, error) {
+	var told []operate.Owned
+	if err := askAbout(ctx, target, operate.StripeOwners, all, &told); err != nil {
+		return nil, err
+	}
+	for i, o := range told[:min(len(told), len(all))] {
+		all[i].Bucket, all[i].Key, all[i].NamesKey = o.Bucket, string(o.Key), o.NamesKey
+	}
+	return all, nil
+}
+
+func askAbout(ctx context.Context, target connect.Target, question string, all []inspect.Stripe, answer any) error {
 	owned := make([]operate.Owned, len(all))
 	for i, s := range all {
-		owned[i] = operate.Owned{Stripe: s.ID, Bucket: ashlar.BucketID(s.Bucket), Key: []byte(s.Key), Part: s.Part}
+		owned[i] = operate.Owned{Stripe: s.ID, Bucket: ashlar.BucketID(s.Bucket), Key: []byte(s.Key), Part: s.Part, NamesKey: s.NamesKey}
 	}
 	list, err := json.Marshal(owned)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	_, err = target.Ask(ctx, &refers, operate.StripeRefers, string(list))
-	return refers, err
+	_, err = target.Ask(ctx, answer, question, string(list))
+	return err
 }

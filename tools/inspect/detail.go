@@ -169,13 +169,21 @@ func (l *Log) Record(n int, offset int64) (*Detail, error) {
 	if _, err := l.dev.ReadAt(head, l.where(n)+offset); err != nil {
 		return nil, fmt.Errorf("inspect: segment %d: %w", n, err)
 	}
-	t := structure("record", l.where(n)+offset, head, "ASHR", 112, l.seed, recordLayout)
+	layout, encrypted := recordLayout, u16(head[4:]) == 2
+	if encrypted {
+		layout = encryptedRecordLayout
+	}
+	t := structure("record", l.where(n)+offset, head, "ASHR", 112, l.seed, layout)
 	d := &Detail{Items: []Item{}, Problems: []string{}}
 	if keyBytes := int(u16(head[76:])); t.Sound() {
 		if bytes := int(u16(head[6:])); 112+keyBytes > bytes || bytes != 112+(keyBytes+7)/8*8 {
 			t.problem("a key of %d bytes in a header of %d", keyBytes, bytes)
 		} else {
-			t.Fields = append(t.Fields, Field{Offset: 112, Size: keyBytes, Value: string(head[112 : 112+keyBytes]), Meaning: "key"})
+			key := Field{Offset: 112, Size: keyBytes, Value: string(head[112 : 112+keyBytes]), Meaning: "key"}
+			if encrypted {
+				key.Value, key.Meaning = hex.EncodeToString(head[112:112+keyBytes]), "key, encrypted"
+			}
+			t.Fields = append(t.Fields, key)
 			if at := int64(u32(head[40:])); at != offset {
 				t.problem("it belongs at offset %d", at)
 			}

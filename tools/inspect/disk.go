@@ -177,7 +177,8 @@ func (d *disk) owner(r *Record) (Stripe, bool) {
 	if !valid(h, "ASHR", d.log.seed) || !bytes.Equal(h[48:64], r.Stripe[:]) || 112+int(u16(h[76:])) > int(u16(h[6:])) {
 		return Stripe{}, false
 	}
-	o := Stripe{ID: r.Stripe, Part: u32(h[72:]), Offset: u64(h[80:]), Key: string(h[112 : 112+int(u16(h[76:]))])}
+	o := Stripe{ID: r.Stripe, Part: u32(h[72:]), Key: string(h[112 : 112+int(u16(h[76:]))])}
+	o.NamesKey, o.Offset = keyAndOffset(h)
 	copy(o.Bucket[:], h[96:112])
 	return o, true
 }

@@ -5,7 +5,7 @@
 // test finds out.
 //
 // The log of a device is read after the package comment of segment/format,
-// version 1, section "If the index is lost":
+// versions 1 and 2, section "If the index is lost":
 //
 //	anchors ─► geometry ─► each segment: headers, trailer ─► footer or scan
 //	                                                            │
@@ -48,6 +48,8 @@ type Record struct {
 	Key          string
 	Part         uint32
 	ObjectOffset uint64
+	// NamesKey, if not zero, is the id of the key with which Bucket and Key are encrypted.
+	NamesKey uint32
 	// Sound reports that header and every cell match their checksums.
 	Sound bool
 
@@ -80,9 +82,22 @@ type Log struct {
 	from   int64   // where dev begins on it
 }
 
+// knownVersion reports whether a structure has version 1, or is an anchor or a record of version 2.
+func knownVersion(p []byte) bool {
+	return u16(p[4:]) == 1 || u16(p[4:]) == 2 && (string(p[:4]) == "ASHA" || string(p[:4]) == "ASHR")
+}
+
+// keyAndOffset returns the fields in which the two versions of a record's header differ.
+func keyAndOffset(h []byte) (namesKey uint32, objectOffset uint64) {
+	if u16(h[4:]) == 2 {
+		return u32(h[78:]), uint64(u32(h[82:])) | uint64(u16(h[86:]))<<32
+	}
+	return 0, u64(h[80:])
+}
+
 // valid checks magic, version, length and checksum of a structure.
 func valid(p []byte, magic string, start uint32) bool {
-	if len(p) < 12 || string(p[:4]) != magic || u16(p[4:]) != 1 {
+	if len(p) < 12 || string(p[:4]) != magic || !knownVersion(p) {
 		return false
 	}
 	n := int(u16(p[6:]))
@@ -110,7 +125,7 @@ func OpenLog(dev io.ReaderAt, bytes int64) (*Log, error) {
 		}
 	}
 	if best == nil {
-		return nil, errors.New("inspect: no anchor of a log, version 1, on this device")
+		return nil, errors.New("inspect: no anchor of a log, version 1 or 2, on this device")
 	}
 	l := &Log{BlockBytes: int64(u32(best[12:])), Count: u64(best[32:]), Run: u64(best[40:]),
 		SegmentBytes: int64(u64(best[48:])), Segments: int(u32(best[56:])), dev: dev}
@@ -291,7 +306,8 @@ func (l *Log) record(s *Segment, p []byte, at int64) (Record, bool) {
 	}
 	r := Record{Segment: s.Number, Generation: s.Generation, Offset: uint32(at), Sequence: u64(h[32:]),
 		Tombstone: h[44] == 2, Piece: h[45], K: h[46], M: h[47], DataBytes: u32(h[12:]), Group: u32(h[64:]),
-		StripeBytes: u32(h[68:]), Part: u32(h[72:]), ObjectOffset: u64(h[80:]), Written: int64(u64(h[88:])), headBytes: u16(h[6:])}
+		StripeBytes: u32(h[68:]), Part: u32(h[72:]), Written: int64(u64(h[88:])), headBytes: u16(h[6:])}
+	r.NamesKey, r.ObjectOffset = keyAndOffset(h)
 	copy(r.Stripe[:], h[48:64])
 	copy(r.Bucket[:], h[96:112])
 	r.Key = string(h[112 : 112+int(u16(h[76:]))])

@@ -135,7 +135,7 @@ func (s *Selection) describe(r *Record) bool {
 		return true
 	}
 	o, ok := s.d.owner(r)
-	r.Bucket, r.Key, r.Part, r.ObjectOffset = o.Bucket, o.Key, o.Part, o.Offset
+	r.Bucket, r.Key, r.Part, r.ObjectOffset, r.NamesKey = o.Bucket, o.Key, o.Part, o.Offset, o.NamesKey
 	return ok
 }
 

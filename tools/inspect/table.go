@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -124,6 +125,10 @@ var (
 		column{64, 4, number, "group"}, column{68, 4, number, "bytes of user data in the stripe"}, column{72, 4, number, "part"},
 		column{76, 2, number, "bytes of the key"}, column{78, 2, reserved, "reserved"}, column{80, 8, number, "offset of the stripe in the object or part"},
 		column{88, 8, when, "written"}, column{96, 16, id, "bucket"})
+	// In version 2, these replace the last four fields.
+	encryptedRecordLayout = append(slices.Clone(recordLayout[:len(recordLayout)-4]),
+		column{78, 4, sum, "id of the names key"}, column{82, 6, number, "offset of the stripe in the object or part"},
+		column{88, 8, when, "written"}, column{96, 16, id, "bucket, encrypted"})
 	trailerLayout = common(
 		column{12, 4, number, "number of entries"}, column{16, 16, id, "disk id"}, column{32, 8, number, "generation"}, column{40, 8, sum, "salt"},
 		column{48, 4, number, "number of the segment"}, column{52, 4, sum, "checksum of the entries, CRC-32C"},
@@ -140,7 +145,7 @@ func structure(name string, at int64, p []byte, magic string, bytesMin int, star
 	switch {
 	case string(p[:4]) != magic:
 		t.Problems = []string{fmt.Sprintf("no %q here: never written, or lost", magic)}
-	case version != 1:
+	case !knownVersion(p):
 		t.Problems = []string{fmt.Sprintf("version %d is not known here", version)}
 	case n < bytesMin || n > len(p):
 		t.problem("length %d, at least %d expected", n, bytesMin)

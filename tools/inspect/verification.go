@@ -85,6 +85,8 @@ type Object struct {
 	Offset uint64 `json:"offset"`
 	Code   string `json:"code"`
 	Pieces int    `json:"pieces"`
+	// Encrypted says that Bucket and Key are empty because only the running cluster can decrypt them.
+	Encrypted bool `json:"encrypted,omitempty"`
 }
 
 // count adds a stripe.
@@ -141,9 +143,13 @@ func (r *Verification) limit(f found, o Stripe, refers, known bool) {
 	default:
 		r.Unknown++
 	}
+	if o.NamesKey != 0 {
+		o.Bucket, o.Key = [16]byte{}, ""
+	}
 	if len(r.Objects) < namedMax {
 		r.Objects = append(r.Objects, Object{
 			Stripe: hexOf(f.stripe), Bucket: hexOf(o.Bucket), Key: o.Key, Part: o.Part, Offset: o.Offset, Code: f.code.String(), Pieces: f.has,
+			Encrypted: o.NamesKey != 0,
 		})
 	}
 }
@@ -210,6 +216,9 @@ func (r *Verification) Render(out io.Writer) error {
 	if len(r.Objects) > 0 {
 		fmt.Fprintln(w, "\nSTRIPE\tPIECES THERE\tBUCKET ID\tKEY\tPART\tOFFSET")
 		for _, o := range r.Objects {
+			if o.Encrypted {
+				o.Bucket = "(encrypted)"
+			}
 			fmt.Fprintf(w, "%s\t%d of %s\t%s\t%q\t%d\t%d\n", o.Stripe, o.Pieces, o.Code, o.Bucket, o.Key, o.Part, o.Offset)
 		}
 	}

@@ -45,6 +45,8 @@ type VerifyOptions struct {
 	// Refers reports for each stripe whether a row of the metadata refers to it. Nil:
 	// nobody knows the rows.
 	Refers func(context.Context, []Stripe) ([]bool, error)
+	// Decrypt returns the stripes, in order, with the owners decrypted for which there is a key. Nil: there is none.
+	Decrypt func(context.Context, []Stripe) ([]Stripe, error)
 	// Progress is told after each segment.
 	Progress func(read, segments int)
 }
@@ -55,6 +57,8 @@ type Stripe struct {
 	Key        string
 	Part       uint32
 	Offset     uint64 // in the object or part
+	// NamesKey, if not zero, is the id of the key with which Bucket and Key are encrypted.
+	NamesKey uint32
 }
 
 // Code is an erasure code.
@@ -234,9 +238,10 @@ func (v *verifier) countLacking(ctx context.Context, all []found, owners map[[16
 		}
 	}
 	for some := range slices.Chunk(needed, asksMax) {
+		v.decrypt(ctx, some, owners)
 		var ask []Stripe
 		for _, f := range some {
-			if o, ok := owners[f.stripe]; ok {
+			if o, ok := owners[f.stripe]; ok && o.NamesKey == 0 { // no row would be found for an encrypted one
 				ask = append(ask, o)
 			}
 		}
@@ -259,6 +264,28 @@ func (v *verifier) countLacking(ctx context.Context, all []found, owners map[[16
 		}
 	}
 	return ctx.Err()
+}
+
+// decrypt replaces the encrypted owners of some stripes, as far as it can.
+func (v *verifier) decrypt(ctx context.Context, some []found, owners map[[16]byte]Stripe) {
+	var ask []Stripe
+	for _, f := range some {
+		if o := owners[f.stripe]; o.NamesKey != 0 {
+			ask = append(ask, o)
+		}
+	}
+	if v.opt.Decrypt == nil || len(ask) == 0 {
+		return
+	}
+	told, err := v.opt.Decrypt(ctx, ask)
+	if err != nil {
+		v.result.Problems = note(v.result.Problems, fmt.Sprintf("the cluster does not decrypt the owners of stripes: %v", err))
+		v.opt.Decrypt = nil
+		return
+	}
+	for _, o := range told {
+		owners[o.ID] = o
+	}
 }
 
 // note adds a line to a list that is for people: the first are enough.

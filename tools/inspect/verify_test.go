@@ -224,3 +224,30 @@ func TestAStripeWithoutAnOwnerIsNoLeftover(t *testing.T) {
 		t.Errorf("%+v", v)
 	}
 }
+
+// A lookup of an encrypted owner would find no row, and call a lost stripe a leftover.
+func TestVerifyLooksUpOnlyOwnersThatWereDecrypted(t *testing.T) {
+	w := newWall(t)
+	r := w.record(0, 0)
+	r.NamesKey, r.Owner.Offset = 0xa1b2c3d4, 0xf1f2f3f4f5f6
+	if err := w.logs[0].Append(t.Context(), r); err != nil {
+		t.Fatal(err)
+	}
+	opt := inspect.VerifyOptions{Refers: func(_ context.Context, all []inspect.Stripe) ([]bool, error) {
+		return []bool{all[0].Key == "decrypted"}, nil
+	}}
+	v := w.verify(opt, w.paths...)
+	if v.Unknown != 1 || len(v.Objects) != 1 || !v.Objects[0].Encrypted || v.Objects[0].Key != "" || v.Objects[0].Offset != r.Owner.Offset {
+		t.Errorf("without the key: %+v", v)
+	}
+	opt.Decrypt = func(_ context.Context, all []inspect.Stripe) ([]inspect.Stripe, error) {
+		if all[0].NamesKey != r.NamesKey || all[0].Key != r.Owner.Key {
+			t.Errorf("the record is read as %+v", all[0])
+		}
+		all[0].Key, all[0].NamesKey = "decrypted", 0
+		return all, nil
+	}
+	if v := w.verify(opt, w.paths...); v.Lost != 1 || len(v.Objects) != 1 || v.Objects[0].Key != "decrypted" {
+		t.Errorf("with the key: %+v", v)
+	}
+}

@@ -322,6 +322,10 @@ func (c *Cluster) explainStripe(ctx context.Context, id ashlar.StripeID) (*Held,
 		h.Why = []Why{{What: "it belongs to the metadata journal, and is freed after a later checkpoint", Bytes: uint64(rec.StripeBytes)}}
 		return h, nil
 	}
+	if rec.Owner == (ashlar.Owner{}) {
+		h.Bucket, h.Why = "", []Why{{What: "its owner is damaged or cannot be decrypted, so it is kept unless a search of all rows finds no reference to it", Bytes: uint64(rec.StripeBytes)}}
+		return h, nil
+	}
 	refs := store.NewReferences(c.Meta)
 	name, err := refs.Name(ctx, rec.Owner.Bucket)
 	if err != nil {

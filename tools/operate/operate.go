@@ -56,6 +56,7 @@ const (
 	BucketAck      = "bucket ack"   // BUCKET, and a word to change it
 	NotifyStatus   = "notify status"
 	StripeRefers   = "stripe refers" // a JSON list of Owned
+	StripeOwners   = "stripe owners" // likewise
 	RepairReport   = "repair report" // nothing, or NewCount
 	Durability     = "durability"    // nothing, or Assumed as JSON
 )
@@ -100,6 +101,8 @@ func (c *Cluster) answer(ctx context.Context, question string, args []string) (a
 		answer, err = c.notifications(ctx)
 	case question == StripeRefers && len(args) == 1:
 		answer, err = c.refers(ctx, args[0])
+	case question == StripeOwners && len(args) == 1:
+		answer, err = c.decryptOwners(args[0])
 	case question == RepairReport && len(args) <= 1:
 		answer, err = c.repairs(ctx, args)
 	case question == Durability && len(args) <= 1:
