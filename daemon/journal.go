@@ -31,7 +31,7 @@ func (h *Host) newJournal(pool *buffer.Pool) func(*replica.Tenure) {
 	w := journaling.New(journaling.Config{
 		Self: h.id, Maps: h.place.Map, MapChanged: h.place.Changed, Store: h.rows, Dial: h.disksOf, Stripes: h.coord,
 		Replicas: h.metadata.Load, Counters: h.hostOf, Changed: h.place.BeatNow, HasSpace: h.hasSpace, Missing: h.missed, Pool: pool, Log: h.log,
-		Copied: h.disks.copied.Load(),
+		RefreshMap: h.place.Refresh, Copied: h.disks.copied.Load(),
 	})
 	h.journal.Store(w)
 	return w.Lead

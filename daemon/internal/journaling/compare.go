@@ -419,7 +419,7 @@ func (c *comparison) read(ctx context.Context, h holder) (header journal.Header,
 		err = host.GetPiece(ctx, at, b)
 	}
 	if err == nil {
-		header, _, err = journal.Open(p.Owner, b)
+		header, err = journal.Verify(p.Owner, b)
 	}
 	c.responds[h.At.Disk] = err == nil || ashlar.Is(err, ashlar.Corrupt) || ashlar.Is(err, ashlar.NotFound)
 	return header, err == nil
@@ -456,7 +456,7 @@ func (c *comparison) salvage(ctx context.Context, copies []holder) (header journ
 		err = coder.Salvage(sources, []ec.Part{{Data: data}})
 	}
 	if err == nil {
-		header, _, err = journal.Open(record.Owner, data)
+		header, err = journal.Verify(record.Owner, data)
 	}
 	return header, err == nil
 }

@@ -46,6 +46,12 @@
 // queues missing pieces for repair, and writes a checkpoint if a stripe is lost. Repair asks for one
 // if a stripe is damaged beyond repair (damaged.go).
 //
+// # Encryption
+//
+// While the cluster map hides names, each record is encrypted with its names key (names.go). When that begins, or
+// the key has changed, a session writes a checkpoint and a map at once, so that the earlier ones are deleted. It
+// reads only headers, so nothing in this package needs the key of a stripe that is on the disks.
+//
 // # Who waits for the journal
 //
 // With three replicas, Raft protects a write, and the journal follows within seconds. Only calls that ask for it,

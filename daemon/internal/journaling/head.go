@@ -47,6 +47,9 @@ type head struct {
 	Holders []ashlar.DiskID `json:"holders,omitempty"`
 	// MapMark is the mark of the cluster map in Map (savedmap.go). Version 4 drops it.
 	MapMark topology.Mark `json:"map_mark,omitzero"`
+	// NamesKey is the id of the key with which the checkpoint and all changes after it are encrypted (names.go).
+	// It is zero if some are not. Version 6 drops it.
+	NamesKey uint32 `json:"names_key,omitempty"`
 	// Broken says that the checkpoint and the changes do not add up to the shard, so a checkpoint is due.
 	Broken bool `json:"broken"`
 	// OldChanges and OldExtents are no longer needed. They are deleted once this head is committed.

@@ -36,9 +36,9 @@ func layoutOf(set topology.Settings) layout {
 	return l
 }
 
-// cut divides a record into stripes. Each has space for its header, and only the last is shorter than size.
-func cut(rows replica.Rows, size int, h journal.Header, store func(journal.Header, []byte) error) error {
-	b := make([]byte, journal.HeaderBytes, ashlar.KiB)
+// cut divides a record into stripes. Each has space for a header of headerBytes, and only the last is shorter than size.
+func cut(rows replica.Rows, size, headerBytes int, h journal.Header, store func(journal.Header, []byte) error) error {
+	b := make([]byte, headerBytes, ashlar.KiB)
 	for h.First = true; !h.Last; h.First = false {
 		var err error
 		if b, err = rows(b, size); err != nil {
@@ -49,7 +49,7 @@ func cut(rows replica.Rows, size int, h journal.Header, store func(journal.Heade
 		if err := store(h, b[:n]); err != nil {
 			return err
 		}
-		b = append(b[:journal.HeaderBytes], b[n:]...)
+		b = append(b[:headerBytes], b[n:]...)
 	}
 	return nil
 }

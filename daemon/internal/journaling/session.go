@@ -78,6 +78,7 @@ type session struct {
 	// bypassFailed says that the last attempt to write the marker for the next record has failed.
 	bypassFailed bool
 
+	names   names
 	witness witness
 	written time.Time // when the rows of the last record were read
 	// dirty says that the head has changed since its last commit. The next one is due at commitAt.
@@ -456,12 +457,13 @@ func (s *session) writeChanges(ctx context.Context) error {
 	header.Time = view.Time
 	key := journal.Stream{Shard: s.l.Shard(), Session: s.id}.Key()
 	first, weight := s.next == 0, uint64(0)
-	err = cut(rows, s.layout.changeBytes, header, func(h journal.Header, data []byte) error {
+	names := s.keyOfChanges(ctx)
+	err = cut(rows, s.layout.changeBytes, journal.RecordAt(names), header, func(h journal.Header, data []byte) error {
 		if s.next == math.MaxUint32 {
 			return errors.New("the session has used up its numbers")
 		}
 		owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: key, Part: s.next}
-		h.Seal(owner, data)
+		h.SealWith(names, owner, data)
 		stripe := s.head.last().extent(s.next).Stripe(owner.Bucket, key, 0)
 		stripe.Bytes = uint32(len(data))
 		s.next++
@@ -490,7 +492,7 @@ func (s *session) writeChanges(ctx context.Context) error {
 		}
 	})
 	if s.checkpointReady {
-		s.startCheckpoint(ctx, view)
+		s.startCheckpoint(ctx, view, names)
 		view = nil // the checkpoint closes it
 	}
 	return nil

@@ -7,13 +7,11 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"ashlar"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/meta/replica"
+	"ashlar/internal/namekey"
 	"ashlar/placement/topology"
-	"ashlar/placement/wire"
 )
 
 const (
@@ -139,7 +137,7 @@ func (s *session) startTasks(ctx context.Context, wake *alarm) {
 	}
 	switch {
 	case s.checkpoint.busy:
-	case (h.checkpointDue() || s.hasFormerCode()) && wake.due(s.checkpoint.notBefore):
+	case (h.checkpointDue() || s.hasFormerCode() || s.showsNames(m)) && wake.due(s.checkpoint.notBefore):
 		s.queueCheckpoint(ctx)
 	case h.usable() && wake.due(s.verifyAt()):
 		s.startVerify(ctx)
@@ -157,7 +155,7 @@ func (s *session) newLayout(m *topology.Map) bool {
 	if s.head.Map != nil && s.head.MapMark != m.Mark() {
 		return true
 	}
-	return s.writtenMap != nil && !journal.SameLayout(s.writtenMap, m)
+	return s.writtenMap != nil && (!journal.SameLayout(s.writtenMap, m) || s.writtenMap.HidesNames() != m.HidesNames())
 }
 
 func (h *head) checkpointDue() bool {
@@ -208,8 +206,9 @@ func (s *session) queueCheckpoint(ctx context.Context) {
 }
 
 // startCheckpoint writes all rows of a view, and closes it. The changes must have been written up to that view.
-func (s *session) startCheckpoint(ctx context.Context, view *replica.View) {
+func (s *session) startCheckpoint(ctx context.Context, view *replica.View, names *namekey.Key) {
 	s.checkpointReady, s.lastAttempt = false, s.next
+	s.names.sinceCheckpoint = names.ID()
 	stream := journal.Stream{Kind: journal.Checkpoint, Shard: s.l.Shard(), Session: s.id, Number: uint64(s.next)}
 	header, weight, release := s.header, s.head.Weight, s.releaseToken
 	header.From = view.Index
@@ -218,7 +217,7 @@ func (s *session) startCheckpoint(ctx context.Context, view *replica.View) {
 	s.start(ctx, &s.checkpoint, func() func() {
 		defer release()
 		defer view.Close()
-		x, err := s.writeExtent(ctx, stream, header, view.All())
+		x, err := s.writeExtent(ctx, stream, header, names, view.All())
 		var holders []ashlar.DiskID
 		if err == nil {
 			holders = s.w.holders(ctx, &x)
@@ -242,6 +241,7 @@ func (s *session) startCheckpoint(ctx context.Context, view *replica.View) {
 func (s *session) replaceCheckpoint(x extent, weight uint64) {
 	before := s.head
 	s.head.replace(x, weight)
+	s.head.NamesKey = s.names.sinceCheckpoint
 	if before.Broken && s.w.cfg.Copied {
 		s.head.OldChanges, s.head.OldExtents = before.OldChanges, before.OldExtents
 	}
@@ -258,11 +258,12 @@ func (s *session) startMap(ctx context.Context, m *topology.Map) {
 	} else if old != nil {
 		s.head.OldExtents = append(s.head.OldExtents, *old)
 	}
+	names := s.names.keyOf(m)
 	s.start(ctx, &s.mapping, func() func() {
 		x := extent{Stream: stream, Written: header.Time}
-		encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(wire.FromMap(m))
+		encoded, err := encodeMap(m)
 		if err == nil {
-			x, err = s.writeExtent(ctx, stream, header, func(b []byte, _ int) ([]byte, error) {
+			x, err = s.writeExtent(ctx, stream, header, names, func(b []byte, _ int) ([]byte, error) {
 				b = append(b, encoded...)
 				encoded = nil // it is returned only once
 				return b, nil
@@ -295,7 +296,7 @@ func (s *session) startMap(ctx context.Context, m *topology.Map) {
 //
 // The first stripe is written last. A full disk cannot tell it from a stripe of changes, and would accept
 // it into the reserve for those. Repeated attempts at an extent that does not fit would use that up.
-func (s *session) writeExtent(ctx context.Context, stream journal.Stream, header journal.Header, rows replica.Rows) (extent, error) {
+func (s *session) writeExtent(ctx context.Context, stream journal.Stream, header journal.Header, names *namekey.Key, rows replica.Rows) (extent, error) {
 	x := extent{Stream: stream, Extent: s.layout.extent, Written: header.Time}
 	owner := func(offset uint64) ashlar.Owner {
 		return ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: stream.Key(), Offset: offset}
@@ -310,9 +311,9 @@ func (s *session) writeExtent(ctx context.Context, stream journal.Stream, header
 		}
 	}
 	var first []byte
-	err := cut(rows, int(x.Extent.StripeBytes), header, func(h journal.Header, data []byte) error {
+	err := cut(rows, int(x.Extent.StripeBytes), journal.RecordAt(names), header, func(h journal.Header, data []byte) error {
 		offset := x.Extent.Bytes
-		h.Seal(owner(offset), data)
+		h.SealWith(names, owner(offset), data)
 		x.Extent.Bytes += uint64(len(data))
 		if h.First {
 			first = slices.Clone(data)

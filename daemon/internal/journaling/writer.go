@@ -46,6 +46,8 @@ type Config struct {
 	// Maps returns the newest map. The channel of MapChanged is closed when there is a newer one.
 	Maps       func() *topology.Map
 	MapChanged func() <-chan struct{}
+	// RefreshMap, if set, asks the placement quorum for its map.
+	RefreshMap func(context.Context) error
 	// Store reaches all shards, Dial the disks of all hosts. What Counters returns can also list them.
 	Store    meta.Store
 	Dial     func(ashlar.HostID) (wire.Pieces, error)

@@ -73,6 +73,17 @@
 //	    50     8  time at which the state was read, in nanoseconds since 1970
 //	    58     …  bytes of the record
 //
+// While the cluster map hides names, the stripes of changes, checkpoints and maps have version 2. Only the bytes
+// of the record are encrypted, so the header can be verified and compared without the key. The checksum also
+// covers version and flags, after the owner. Witnesses, markers and the stripes that show a successor keep
+// version 1: they hold no record, and must have the same bytes in every history.
+//
+//	58     4  id of the names key
+//	62    16  tag; the label is the owner's key, part and offset, and bytes 0 to 1 and 6 to 61
+//	78     …  bytes of the record, encrypted (package internal/namekey)
+//
+// The versions can alternate within a session. A stripe whose key is missing is neither damaged nor absent.
+//
 // # Rows
 //
 // Checkpoints and changes are rows in ascending order of their keys. A row is the length of its
@@ -90,6 +101,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/namekey"
 )
 
 // Kind says what a stream holds.
@@ -166,8 +178,27 @@ func ParseKey(key string) (Stream, bool) {
 // HeaderBytes is the length of an encoded Header.
 const HeaderBytes = 58
 
+// The offsets in a stripe of versionEncrypted.
 const (
-	version       = 1
+	tagAt       = HeaderBytes + 4
+	encryptedAt = tagAt + namekey.TagBytes
+)
+
+// RecordAt returns the offset of the record's bytes in a stripe that is encrypted with a key, or with nil is not.
+func RecordAt(key *namekey.Key) int {
+	if key == nil {
+		return HeaderBytes
+	}
+	return encryptedAt
+}
+
+// ErrNoKey is in the error for a stripe that is intact, but encrypted with a key that the reader lacks.
+var ErrNoKey = errors.New("it is encrypted with a names key that is not available")
+
+const (
+	version          = 1
+	versionEncrypted = 2
+
 	flagFirst     = 1
 	flagLast      = 2
 	flagWitnessed = 4
@@ -188,13 +219,29 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // checksum covers the owner too, so that a stripe that is read under another name fails.
 func checksum(owner ashlar.Owner, stripe []byte) uint32 {
+	return crc32.Update(crc32.Checksum(nameOf(owner, stripe), castagnoli), castagnoli, stripe[6:])
+}
+
+// nameOf returns what checksum and tag cover before byte 6 of a stripe.
+func nameOf(owner ashlar.Owner, stripe []byte) []byte {
 	name := binary.LittleEndian.AppendUint32([]byte(owner.Key), owner.Part)
 	name = binary.LittleEndian.AppendUint64(name, owner.Offset)
-	return crc32.Update(crc32.Checksum(name, castagnoli), castagnoli, stripe[6:])
+	if stripe[0] == versionEncrypted {
+		name = append(name, stripe[:2]...)
+	}
+	return name
+}
+
+func labelOf(owner ashlar.Owner, stripe []byte) []byte {
+	return append(nameOf(owner, stripe), stripe[6:tagAt]...)
 }
 
 // Seal fills the first HeaderBytes of a stripe whose other bytes are final.
-func (h Header) Seal(owner ashlar.Owner, stripe []byte) {
+func (h Header) Seal(owner ashlar.Owner, stripe []byte) { h.SealWith(nil, owner, stripe) }
+
+// SealWith fills the first RecordAt(key) bytes of a stripe, and encrypts the others in place unless key is nil.
+// The same arguments give the same bytes.
+func (h Header) SealWith(key *namekey.Key, owner ashlar.Owner, stripe []byte) {
 	stripe[0], stripe[1] = version, 0
 	if h.First {
 		stripe[1] |= flagFirst
@@ -211,27 +258,56 @@ func (h Header) Seal(owner ashlar.Owner, stripe []byte) {
 	binary.LittleEndian.PutUint64(stripe[34:], h.From)
 	binary.LittleEndian.PutUint64(stripe[42:], h.To)
 	binary.LittleEndian.PutUint64(stripe[50:], uint64(h.Time.UnixNano()))
+	if key != nil {
+		stripe[0] = versionEncrypted
+		binary.LittleEndian.PutUint32(stripe[HeaderBytes:], key.ID())
+		tag := key.Seal(labelOf(owner, stripe), stripe[encryptedAt:])
+		copy(stripe[tagAt:], tag[:])
+	}
 	binary.LittleEndian.PutUint32(stripe[2:], checksum(owner, stripe))
 }
 
 // IndexOf returns Header.To from the first HeaderBytes of a stripe, which it cannot verify. It is 0
 // for another format.
 func IndexOf(header []byte) uint64 {
-	if header[0] != version {
+	if header[0] != version && header[0] != versionEncrypted {
 		return 0
 	}
 	return binary.LittleEndian.Uint64(header[42:])
 }
 
-// Open verifies a stripe and returns its header and the bytes of its record. Kinds: Corrupt, and
-// Invalid for a newer format.
-func Open(owner ashlar.Owner, stripe []byte) (Header, []byte, error) {
+// Open verifies a stripe and returns its header and the bytes of its record. Keys may have nil entries.
+// Kinds: Corrupt, and Invalid for a newer format or with ErrNoKey.
+func Open(owner ashlar.Owner, stripe []byte, keys ...*namekey.Key) (Header, []byte, error) {
+	h, err := Verify(owner, stripe)
+	if err != nil {
+		return Header{}, nil, err
+	}
+	if stripe[0] == version {
+		return h, stripe[HeaderBytes:], nil
+	}
+	id := binary.LittleEndian.Uint32(stripe[HeaderBytes:])
+	for _, key := range keys {
+		if key == nil || key.ID() != id {
+			continue
+		}
+		// The checksum has matched, so a wrong tag is no damage: another key has the same id.
+		if record, ok := key.Open(labelOf(owner, stripe), stripe[encryptedAt:], namekey.Tag(stripe[tagAt:])); ok {
+			return h, record, nil
+		}
+	}
+	return Header{}, nil, ashlar.E("journal: read", owner.Key, ashlar.Invalid, fmt.Errorf("%w (id %08x)", ErrNoKey, id))
+}
+
+// Verify is Open for the header alone, which needs no key.
+func Verify(owner ashlar.Owner, stripe []byte) (Header, error) {
 	const op = "journal: read"
-	switch {
-	case len(stripe) > 0 && stripe[0] > version:
-		return Header{}, nil, ashlar.E(op, owner.Key, ashlar.Invalid, fmt.Errorf("format version %d needs a newer release of ashlar", stripe[0]))
-	case len(stripe) < HeaderBytes || stripe[0] != version || binary.LittleEndian.Uint32(stripe[2:]) != checksum(owner, stripe):
-		return Header{}, nil, ashlar.E(op, owner.Key, ashlar.Corrupt, errors.New("a stripe does not match its checksum"))
+	if len(stripe) > 0 && stripe[0] > versionEncrypted {
+		return Header{}, ashlar.E(op, owner.Key, ashlar.Invalid, fmt.Errorf("format version %d needs a newer release of ashlar", stripe[0]))
+	}
+	complete := len(stripe) >= HeaderBytes && stripe[0] == version || len(stripe) >= encryptedAt && stripe[0] == versionEncrypted
+	if !complete || binary.LittleEndian.Uint32(stripe[2:]) != checksum(owner, stripe) {
+		return Header{}, ashlar.E(op, owner.Key, ashlar.Corrupt, errors.New("a stripe does not match its checksum"))
 	}
 	return Header{
 		First:     stripe[1]&flagFirst != 0,
@@ -243,5 +319,5 @@ func Open(owner ashlar.Owner, stripe []byte) (Header, []byte, error) {
 		From:      binary.LittleEndian.Uint64(stripe[34:]),
 		To:        binary.LittleEndian.Uint64(stripe[42:]),
 		Time:      time.Unix(0, int64(binary.LittleEndian.Uint64(stripe[50:]))).UTC(),
-	}, stripe[HeaderBytes:], nil
+	}, nil
 }

@@ -153,7 +153,7 @@ func Examine(ctx context.Context, set *journalread.Set, opt Options) (*Findings,
 	err := f.examineShards(ctx, set, func(int, int) {})
 	f.check()
 	f.doubtBypass()
-	return f, err
+	return f, cmp.Or(err, set.MissingKey())
 }
 
 // examineMap chooses the newest cluster map that can be read, and adds the shards that it lacks.

@@ -21,7 +21,6 @@ import (
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/store"
 	"ashlar/tools/internal/cli/ui"
-	"ashlar/tools/internal/recovery/journalread"
 )
 
 // auditMax bounds the commit of an audit record.
@@ -207,9 +206,13 @@ func (r *Run) searchEarlierRows(ctx context.Context, rows meta.Store, reverter *
 		if err != nil {
 			return err
 		}
-		set := &journalread.Set{}
+		set := r.newSet()
 		add(set, disks)
-		return set.EachWritten(ctx, see)
+		err = set.EachWritten(ctx, see)
+		if missing := set.MissingKey(); missing != nil { // it may be of a history that was abandoned with its key
+			r.say("Warning: a part of the journal was not searched: %v", missing)
+		}
+		return err
 	})
 	if err != nil {
 		return err

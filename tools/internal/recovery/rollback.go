@@ -60,7 +60,7 @@ func addShardsUpTo(m *topology.Map, last ashlar.ShardID) {
 func (f *Findings) findNewerMap(ctx context.Context, set *journalread.Set, shardRolledBack bool) error {
 	saved := newestMap(ctx, set)
 	if saved == nil {
-		return ctx.Err()
+		return cmp.Or(ctx.Err(), set.MissingKey())
 	}
 	// If shard 0 has served from old rows, it has written an old map since, and its forgotten history has the newer one.
 	if first := f.shard(0); first != nil && first.fork != nil {
@@ -76,7 +76,7 @@ func (f *Findings) findNewerMap(ctx context.Context, set *journalread.Set, shard
 	} else {
 		f.leftOutWarnings = warnings
 	}
-	return ctx.Err()
+	return cmp.Or(ctx.Err(), set.MissingKey())
 }
 
 // newestMap returns nil if none can be read, or ctx has ended.

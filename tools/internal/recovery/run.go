@@ -274,13 +274,16 @@ func (r *Run) assemble(ctx context.Context, disks []Disk, warnings []string) (*F
 			f.Warnings = append(f.Warnings, fmt.Sprintf("%s: %s", d.Where, d.Problem))
 		}
 	}
-	set := &journalread.Set{}
+	set := r.newSet()
 	add(set, ours)
 	set.AddSalvaged(ctx)
 	err = f.examineMap(ctx, set)
 	if err := errors.Join(err, r.failed.check()); err != nil {
 		r.list("Warning", f.Warnings)
 		return nil, nil, err
+	}
+	if f.Map.NamesKey() == nil { // it was saved just before names were hidden
+		f.Map.Keys.Names = string(r.NamesKey)
 	}
 	// A disk without a label may be of any cluster. Its pieces count only if the map has its id.
 	for _, d := range unlabelled {
@@ -331,6 +334,15 @@ func (r *Run) choose(disks []Disk) (best ashlar.ClusterID, err error) {
 		all = append(all, fmt.Sprintf("%v (%d disks)", id, n))
 	}
 	return best, reject("the disks belong to different clusters: %s. Choose one with --cluster-id", strings.Join(all, ", "))
+}
+
+// newSet returns an empty set with the names keys of the disks and of the quorum. They differ if the quorum has
+// gone back to a time before it had one.
+func (r *Run) newSet() *journalread.Set {
+	if r.Place == nil || r.Place.Map() == nil {
+		return journalread.NewSet(r.NamesKey)
+	}
+	return journalread.NewSet(r.NamesKey, r.Place.Map().NamesKey())
 }
 
 // readsPerDisk keeps a disk busy. More would only wait there, with their deadlines running.
@@ -384,6 +396,9 @@ func (f *Findings) countDisks(disks []Disk) {
 
 // consent prints the findings and the plan, and stops where the operator has to decide.
 func (r *Run) consent(f *Findings, plan ...string) error {
+	if err := f.set.MissingKey(); err != nil {
+		return err
+	}
 	if err := r.doubtCopy(f); err != nil {
 		return err
 	}

@@ -218,7 +218,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 	if err != nil {
 		return nil, nil, err
 	}
-	set := &journalread.Set{}
+	set := r.newSet()
 	add(set, disks)
 	f = &Findings{ID: ashlar.NewID(), Cluster: m.Name, Map: m, opt: Options{TempDir: r.file(sortDir)}}
 	f.survivorRows = map[ashlar.ShardID]rowSource{}
@@ -226,7 +226,7 @@ func (r *Run) examineRunning(ctx context.Context, m *topology.Map, shards []heal
 	f.noteUndescribed(disks)
 	f.listAgain = func(ctx context.Context) (*journalread.Set, error) {
 		again, err := r.running(ctx, m)
-		newer := &journalread.Set{}
+		newer := r.newSet()
 		add(newer, again)
 		return newer, cmp.Or(err, newlyUndescribed(disks, again))
 	}

@@ -34,6 +34,11 @@
 // The disks can hold two histories of a shard, if it has served from restored rows. Set.Shard reads the
 // one with the newest session. The methods in histories.go select and read the other.
 //
+// # Encryption
+//
+// NewSet takes the names keys. A record that none of them decrypts fails the read, instead of becoming a Gap
+// (keys.go). Set.Reach and Set.Seen read only headers, and need no key.
+//
 // # Memory
 //
 // Memory grows with the number of pieces, not with their bytes. A few stripes are read ahead, and the

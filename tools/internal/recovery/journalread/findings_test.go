@@ -273,7 +273,7 @@ func TestAShardWithoutAJournalIsNotFound(t *testing.T) {
 func TestNoReaderSkipsANewerFormat(t *testing.T) {
 	s := newScript(t)
 	s.record()
-	s.record().stripes[0].bytes[0]++
+	s.record().stripes[0].bytes[0] = newerVersion
 	set := s.set()
 	if set.After(t.Context(), modelShard, s.replica(s.session, 0, nil)) != nil || set.Remains(t.Context(), modelShard) != nil {
 		t.Error("the stripe is taken for damage")

@@ -41,7 +41,7 @@ func (s *Set) SameStripes(other *Set, id ashlar.ShardID) bool {
 func (s *Set) Reach(ctx context.Context, id ashlar.ShardID, session uint64) (index uint64) {
 	for _, name := range s.names(func(n journal.Stream) bool { return n.Shard == id && n.Session == session }) {
 		for _, at := range slices.Backward(slices.Sorted(maps.Keys(s.streams[name]))) {
-			if header, _, err := s.streams[name][at].read(ctx); err == nil {
+			if header, err := s.streams[name][at].readHeader(ctx); err == nil {
 				index = max(index, header.To)
 				break
 			}
@@ -74,13 +74,13 @@ func (st *stripe) index(ctx context.Context) (uint64, bool) {
 			return journal.IndexOf(b), true
 		}
 	}
-	header, _, err := st.read(ctx)
+	header, err := st.readHeader(ctx)
 	return header.To, err == nil
 }
 
 // Select returns a Set with only those sessions of one shard for which keep is true.
 func (s *Set) Select(id ashlar.ShardID, keep func(session uint64) bool) *Set {
-	some := &Set{streams: map[journal.Stream]stream{}, witnesses: s.witnesses, bypasses: map[journal.Stream]uint32{}}
+	some := &Set{streams: map[journal.Stream]stream{}, witnesses: s.witnesses, bypasses: map[journal.Stream]uint32{}, keys: s.keys}
 	for name, part := range s.bypasses {
 		if name.Shard == id && keep(name.Session) {
 			some.bypasses[name] = part

@@ -44,7 +44,7 @@ func TestChangesAreTheReadableRecordsAfterAnIndex(t *testing.T) {
 
 // intactSet has one copy of each stripe. Seen cannot verify a header, so the model's spoiled pieces would mislead it.
 func (s *script) intactSet() *Set {
-	set := &Set{}
+	set := NewSet([]byte(modelSecret))
 	for _, w := range slices.Concat(s.checkpoints, s.records) {
 		for _, st := range w.stripes {
 			set.Add(st.piece(ashlar.Code{K: 1}, 0, st.bytes, nil))

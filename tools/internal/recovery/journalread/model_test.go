@@ -13,11 +13,19 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta/journal"
 	"ashlar/ec"
+	"ashlar/internal/namekey"
 )
 
 // A model of a shard that writes its journal, as package journal describes the format.
 
-const modelShard ashlar.ShardID = 3
+const (
+	modelShard   ashlar.ShardID = 3
+	newerVersion                = 3 // of a stripe
+	modelSecret                 = "a names key of exactly 32 bytes."
+)
+
+// modelKey encrypts the records that end at an odd log index.
+var modelKey = namekey.New([]byte(modelSecret))
 
 var modelCluster = ashlar.ClusterID{9}
 
@@ -124,10 +132,11 @@ func (h *history) write(name journal.Stream, part uint32, header journal.Header,
 	}
 	owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: name.Key(), Part: part}
 	chunks := slices.Collect(slices.Chunk(encoded, 40))
+	key := []*namekey.Key{nil, modelKey}[to%2]
 	for i, chunk := range chunks {
-		s := &storedStripe{owner: owner, bytes: append(make([]byte, journal.HeaderBytes), chunk...)}
+		s := &storedStripe{owner: owner, bytes: append(make([]byte, journal.RecordAt(key)), chunk...)}
 		header.First, header.Last = i == 0, i == len(chunks)-1
-		header.Seal(owner, s.bytes)
+		header.SealWith(key, owner, s.bytes)
 		w.stripes = append(w.stripes, s)
 		if name.Kind == journal.Changes {
 			owner.Part++
@@ -149,6 +158,8 @@ func (h *history) lose() {
 
 // addTo adds the pieces in any order. Each stripe lacks as many as it can spare, or one more if it is unreadable.
 func (h *history) addTo(set *Set) {
+	set.prepare()
+	set.keys.all = []*namekey.Key{modelKey}
 	var all []Piece
 	for _, w := range slices.Concat(h.checkpoints, h.records, h.void) {
 		for _, s := range w.stripes {

@@ -128,11 +128,12 @@ func (s *Set) EachWritten(ctx context.Context, fn func(meta.Row)) error {
 			continue
 		}
 		checkpoint := s.extent(ctx, name)
-		_ = eachRow(bufio.NewReader(checkpoint), func(r meta.Row) error { // the rows before any damage are verified
+		err := eachRow(bufio.NewReader(checkpoint), func(r meta.Row) error { // the rows before any damage are verified
 			see(r.Key, r.Value)
 			return nil
 		})
 		checkpoint.ahead.wait()
+		s.noteMissingKey(err)
 	}
 	return context.Cause(ctx)
 }

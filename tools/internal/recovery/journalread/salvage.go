@@ -37,7 +37,7 @@ func (s *Set) AddSalvaged(ctx context.Context) {
 			continue
 		}
 		st := s.newStripe(p)
-		if _, _, err := st.read(ctx); !ashlar.Is(err, ashlar.Corrupt) { // its reader meets any other error again
+		if _, err := st.readHeader(ctx); !ashlar.Is(err, ashlar.Corrupt) { // its reader meets any other error again
 			s.insert(name, st)
 		}
 	}

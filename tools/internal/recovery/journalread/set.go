@@ -33,8 +33,8 @@ type Piece struct {
 	ReadPart ReadPart
 }
 
-// Set is the journal's pieces on the disks of one cluster. The zero value is empty. After the
-// last Add it is safe for concurrent use.
+// Set is the journal's pieces on the disks of one cluster. The zero value is empty, and has no
+// names key. After the last Add it is safe for concurrent use.
 type Set struct {
 	// See, if set, gets the rows and changes that Shard verifies, also those that it then cannot use. That saves
 	// reading them again. The value of a delete is nil. Concurrent calls of Shard call it concurrently.
@@ -47,13 +47,14 @@ type Set struct {
 	bypasses map[journal.Stream]uint32
 	headless map[ashlar.StripeID][]piece
 	remnants []Piece
+	keys     *keys
 }
 
 func (s *Set) prepare() {
 	if s.streams == nil {
 		s.streams, s.witnesses = map[journal.Stream]stream{}, map[string]Witness{}
 		s.bypasses = map[journal.Stream]uint32{}
-		s.headless = map[ashlar.StripeID][]piece{}
+		s.headless, s.keys = map[ashlar.StripeID][]piece{}, &keys{}
 	}
 }
 
@@ -67,6 +68,7 @@ type stripe struct {
 	pieces   []piece
 	id       ashlar.StripeID
 	headless map[ashlar.StripeID][]piece // of the Set
+	keys     *keys
 }
 
 type piece struct {
@@ -121,7 +123,7 @@ func position(name journal.Stream, owner ashlar.Owner) uint64 {
 }
 
 func (s *Set) newStripe(p Piece) *stripe {
-	return &stripe{owner: p.Owner, code: p.Code, bytes: p.StripeBytes, id: p.Stripe, headless: s.headless}
+	return &stripe{owner: p.Owner, code: p.Code, bytes: p.StripeBytes, id: p.Stripe, headless: s.headless, keys: s.keys}
 }
 
 func (s *Set) insert(name journal.Stream, st *stripe) {
@@ -160,7 +162,8 @@ type Map struct {
 	Err     error
 }
 
-// Maps returns the cluster maps, newest first. It fails only when ctx ends.
+// Maps returns the cluster maps, newest first. It fails when ctx ends, or if one that cannot be decrypted is
+// newer than all that are usable.
 func (s *Set) Maps(ctx context.Context) ([]Map, error) {
 	var all []Map
 	for _, name := range s.names(func(n journal.Stream) bool { return n.Kind == journal.Map }) {
@@ -173,6 +176,9 @@ func (s *Set) Maps(ctx context.Context) ([]Map, error) {
 		}
 		if err == nil {
 			m.Map, err = wire.ToMap(encoded)
+		}
+		if !slices.ContainsFunc(all, func(newer Map) bool { return newer.Map.Formed() }) && s.noteMissingKey(err) {
+			return nil, s.MissingKey()
 		}
 		m.Err = err
 		if err != nil {
@@ -187,11 +193,29 @@ func damaged(key, format string, args ...any) error {
 	return ashlar.E("journal: read", key, ashlar.Corrupt, fmt.Errorf(format, args...))
 }
 
-// read decodes the stripe from the first pieces that can be read, or else from the good parts of all.
+// read returns the header of the stripe, and the bytes of its record.
 func (st *stripe) read(ctx context.Context) (journal.Header, []byte, error) {
+	data, err := st.decode(ctx)
+	if err != nil {
+		return journal.Header{}, nil, err
+	}
+	return journal.Open(st.owner, data, st.keys.all...)
+}
+
+// readHeader needs no key.
+func (st *stripe) readHeader(ctx context.Context) (journal.Header, error) {
+	data, err := st.decode(ctx)
+	if err != nil {
+		return journal.Header{}, err
+	}
+	return journal.Verify(st.owner, data)
+}
+
+// decode assembles the stripe from the first pieces that can be read, or else from the good parts of all.
+func (st *stripe) decode(ctx context.Context) ([]byte, error) {
 	coder, err := ec.For(st.code)
 	if err != nil {
-		return journal.Header{}, nil, damaged(st.owner.Key, "%w", err)
+		return nil, damaged(st.owner.Key, "%w", err)
 	}
 	layout, k := ec.NewLayout(st.code, int(st.bytes)), int(st.code.K)
 	good, have := make([][]byte, st.code.Pieces()), 0
@@ -213,7 +237,7 @@ func (st *stripe) read(ctx context.Context) (journal.Header, []byte, error) {
 	reading.Wait()
 	for i := 0; i < len(st.pieces) && have < k; i++ {
 		if ctx.Err() != nil {
-			return journal.Header{}, nil, ashlar.E("journal: read", st.owner.Key, ashlar.Unavailable, context.Cause(ctx))
+			return nil, ashlar.E("journal: read", st.owner.Key, ashlar.Unavailable, context.Cause(ctx))
 		}
 		p := st.pieces[i]
 		if int(p.index) >= len(good) || good[p.index] != nil {
@@ -229,10 +253,10 @@ func (st *stripe) read(ctx context.Context) (journal.Header, []byte, error) {
 			err = errors.New("a piece has the wrong length")
 		}
 		if err == nil && k == 1 { // verify each copy by itself, because another one may be intact
-			_, _, err = journal.Open(st.owner, b)
+			_, err = journal.Verify(st.owner, b)
 		}
 		if ashlar.Is(err, ashlar.Invalid) && len(b) > 0 { // a newer format is no damage
-			return journal.Header{}, nil, err
+			return nil, err
 		}
 		if err != nil {
 			failure = err
@@ -245,10 +269,10 @@ func (st *stripe) read(ctx context.Context) (journal.Header, []byte, error) {
 		good = st.salvage(ctx, coder, good)
 	}
 	if good == nil && ctx.Err() != nil {
-		return journal.Header{}, nil, ashlar.E("journal: read", st.owner.Key, ashlar.Unavailable, context.Cause(ctx))
+		return nil, ashlar.E("journal: read", st.owner.Key, ashlar.Unavailable, context.Cause(ctx))
 	}
 	if good == nil {
-		return journal.Header{}, nil, damaged(st.owner.Key, "stripe %d at offset %d has %d readable pieces and needs %d: %w",
+		return nil, damaged(st.owner.Key, "stripe %d at offset %d has %d readable pieces and needs %d: %w",
 			st.owner.Part, st.owner.Offset, have, k, cmp.Or(failure, errors.New("the others are on none of these disks")))
 	}
 	want := make([][]byte, len(good))
@@ -258,7 +282,7 @@ func (st *stripe) read(ctx context.Context) (journal.Header, []byte, error) {
 		}
 	}
 	if err := coder.Reconstruct(good, want); err != nil {
-		return journal.Header{}, nil, damaged(st.owner.Key, "%w", err)
+		return nil, damaged(st.owner.Key, "%w", err)
 	}
 	data := make([]byte, st.bytes)
 	for span := range layout.Spans(0, len(data)) {
@@ -268,7 +292,7 @@ func (st *stripe) read(ctx context.Context) (journal.Header, []byte, error) {
 		}
 		copy(data[span.At:], from[span.Off:span.Off+span.Bytes])
 	}
-	return journal.Open(st.owner, data)
+	return data, nil
 }
 
 // recordReader reads the bytes of one record. Its user waits for ahead at the end.

@@ -88,7 +88,7 @@ type record struct {
 }
 
 // Shard reads and verifies everything that the shard's Rows will use. Kinds: NotFound, Corrupt if
-// there is no usable checkpoint, Invalid for a newer format.
+// there is no usable checkpoint, Invalid for a newer format or a missing key.
 func (s *Set) Shard(ctx context.Context, id ashlar.ShardID) (*Shard, error) {
 	const op = "journal: read"
 	subject := fmt.Sprintf("shard=%d", id)
@@ -173,7 +173,7 @@ type walk struct {
 	ctx   context.Context
 	names []journal.Stream
 	sh    *Shard
-	newer error                   // a stripe has a newer format
+	newer error                   // a stripe has a newer format, or cannot be decrypted
 	see   func(key, value []byte) // nil if nobody wants the rows
 }
 
@@ -225,9 +225,11 @@ func (w *walk) before(session uint64) uint64 {
 	return 0
 }
 
-// note remembers a stripe of a newer format, which must not be taken for damage and skipped.
+// note remembers a stripe of a newer format or without its key, which must not be taken for damage and skipped.
 func (w *walk) note(err error) {
-	if ashlar.Is(err, ashlar.Invalid) {
+	if w.sh.set.noteMissingKey(err) {
+		w.newer = w.sh.set.MissingKey()
+	} else if ashlar.Is(err, ashlar.Invalid) {
 		w.newer = err
 	}
 }

@@ -157,7 +157,7 @@ func TestANewerFormatIsNoDamage(t *testing.T) {
 	for seed := range uint64(30) {
 		h, set := newHistory(t, rand.New(rand.NewPCG(seed, 0)), firstSession), &Set{}
 		newest := [][]*written{h.checkpoints, h.records}[seed%2]
-		newest[len(newest)-1].stripes[0].bytes[0]++
+		newest[len(newest)-1].stripes[0].bytes[0] = newerVersion
 		h.addTo(set)
 		if _, err := set.Shard(t.Context(), modelShard); !ashlar.Is(err, ashlar.Invalid) {
 			t.Errorf("seed %d: %v", seed, err)
