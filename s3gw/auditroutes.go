@@ -26,6 +26,7 @@ var errNoAudit = s3.E(s3.InvalidRequest, "This gateway has no audit log.")
 func (o *Options) openAudit(backend *store.Store, rows meta.Store, targets map[string]store.Deliver) {
 	quorum, _ := o.Cluster.(auditlog.Quorum)
 	bucket := auditlog.Bucket{Store: backend, Owner: o.Operator}
+	bucket.Encryption = func() *store.Encryption { return impliedEncryption(o.DefaultEncryption, o.Keys) }
 	o.Audit = auditlog.New(auditlog.Config{
 		Queues: backend.Events(), Meta: rows, Quorum: quorum, Gateway: cmp.Or(o.HostID, "ashlar"),
 		Objects: bucket, Marks: bucket,

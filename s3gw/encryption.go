@@ -71,7 +71,11 @@ func (c *call) checkKeyRegion(keyID string) error {
 // newBucketEncryption is the default of a bucket of which nobody said another one; nil is
 // none.
 func (s *Server) newBucketEncryption() *store.Encryption {
-	if s.defaultEncryption == EncryptNothing || s.defaultEncryption == "" && !store.Seals(s.keys, store.SSES3) {
+	return impliedEncryption(s.defaultEncryption, s.keys)
+}
+
+func impliedEncryption(setting string, keys store.Keys) *store.Encryption {
+	if setting == EncryptNothing || setting == "" && !store.Seals(keys, store.SSES3) {
 		return nil
 	}
 	return &store.Encryption{Mode: store.SSES3, Implied: true}

@@ -5,7 +5,11 @@ import (
 	"encoding/base64"
 	"strings"
 	"testing"
+	"time"
 
+	"ashlar/s3gw/audit"
+	"ashlar/s3gw/internal/audit/auditlog"
+	"ashlar/s3gw/internal/objectdata/copybody"
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store"
@@ -38,6 +42,28 @@ const (
 	kmsHeader       = sseHeader + "-Aws-Kms-Key-Id"
 	bucketKeyHeader = sseHeader + "-Bucket-Key-Enabled"
 )
+
+// Access logs, inventories and audit records have names from other buckets.
+func TestTheGatewaysOwnObjectsAreEncryptedInABucketWithoutADefault(t *testing.T) {
+	g := startEncrypted(t, false)
+	backend := g.server.backend.(*store.Store)
+	if err := backend.CreateBucketWith(t.Context(), "operator", "older", "", store.BucketOptions{Locked: true}); err != nil {
+		t.Fatal(err)
+	}
+	names := []byte("name-of-a-patient")
+	batches := auditlog.Bucket{Store: backend, Owner: "operator", Encryption: g.server.newBucketEncryption}
+	if err := batches.Put(t.Context(), &audit.Batch{Bucket: "older", Key: "batch", LockedUntil: time.Now().Add(time.Hour)}, names); err != nil {
+		t.Fatal(err)
+	}
+	if err := g.server.putFor(t.Context(), nil, &store.PutRequest{Bucket: "older", Key: "report", Owner: "operator"}, copybody.Of(names)); err != nil {
+		t.Fatal(err)
+	}
+	for _, key := range []string{"batch", "report"} {
+		if o, err := backend.HeadObject(t.Context(), "older", key, ""); err != nil || o.Encryption == nil || o.Encryption.Mode != store.SSES3 {
+			t.Errorf("%s: %+v, %v", key, o.Encryption, err)
+		}
+	}
+}
 
 func startEncrypted(t *testing.T, plain bool, change ...func(*Options)) *gateway {
 	t.Helper()

@@ -48,8 +48,12 @@ func (c *call) store() *store.Store {
 	return view
 }
 
-// putFor stores an object that no client has sent.
+// putFor stores an object that no client has sent. It has names from other buckets, so it is encrypted as in a new
+// bucket even if its own has no default.
 func (s *Server) putFor(ctx context.Context, origin *metadb.Origin, req *store.PutRequest, body store.Body) error {
+	if req.Encryption == nil {
+		req.Encryption = s.newBucketEncryption()
+	}
 	_, err := s.backendFor(nil, origin).PutObject(s.contextForBackend(ctx, origin), req, body)
 	return err
 }

@@ -39,7 +39,7 @@ type Encryption struct {
 	BucketKey *bool
 	// Blocked are modes that no new object may have. Of a bucket's default only.
 	Blocked []string
-	// Implied says that nobody asked for it. Of a bucket's default only.
+	// Implied says that nobody asked for it. In a request, it applies only if the bucket has no default.
 	Implied bool
 }
 
@@ -105,7 +105,7 @@ func wantedEncryption(b *catalog.Bucket, asked *Encryption) (want Encryption) {
 	if e := encryption(b.Row.GetDefaultEncryption()); e != nil {
 		def = *e
 	}
-	if asked == nil {
+	if asked == nil || asked.Implied && def.Mode != "" {
 		return def
 	}
 	want = *asked

@@ -8,7 +8,9 @@ import (
 
 	"ashlar/internal/race/racetest"
 	"ashlar/internal/seedtest"
+	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/sse"
+	"ashlar/s3gw/store/row"
 )
 
 // testKeys is a keyring of two keys by name.
@@ -196,6 +198,16 @@ func TestDefaultEncryption(t *testing.T) {
 	want(t, r.SetEncryption(r.ctx, "b", nil), nil)
 	if o := r.put(t, "b", "k", "x"); o.Encryption != nil {
 		t.Fatalf("%+v", o.Encryption)
+	}
+}
+
+func TestImpliedEncryptionYieldsToTheDefault(t *testing.T) {
+	implied := &Encryption{Mode: SSES3, Implied: true}
+	for def, want := range map[*Encryption]EncryptionMode{nil: SSES3, {Blocked: []string{"SSE-C"}}: SSES3, {Mode: SSEKMS}: SSEKMS} {
+		b := &catalog.Bucket{Row: &row.Bucket{DefaultEncryption: defaultEncryption(def)}}
+		if got := wantedEncryption(b, implied).Mode; got != want {
+			t.Errorf("with the default %+v: %q, want %q", def, got, want)
+		}
 	}
 }
 

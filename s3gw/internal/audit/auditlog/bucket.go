@@ -23,6 +23,8 @@ type Bucket struct {
 	Store *store.Store
 	// Owner is the canonical id of the operator's account.
 	Owner string
+	// Encryption, if set, returns that of a batch in a bucket that has no default.
+	Encryption func() *store.Encryption
 }
 
 // withOptions returns a view of a Bucket. The Objects and Marks of tests have no metadata, and are returned
@@ -51,9 +53,13 @@ func (k Bucket) Put(ctx context.Context, b *audit.Batch, content []byte) error {
 	if err := k.Mark(ctx, b.Bucket); err != nil { // it may have been deleted and created again
 		return err
 	}
+	var encryption *store.Encryption
+	if k.Encryption != nil {
+		encryption = k.Encryption()
+	}
 	o, err := k.Store.PutObject(ctx, &store.PutRequest{
 		Bucket: b.Bucket, Key: b.Key, Owner: k.Owner, Lock: store.Lock{Mode: store.Compliance, Until: b.LockedUntil},
-		Attributes: store.Attributes{ContentType: "application/gzip", StorageClass: a.DefaultClass()},
+		Attributes: store.Attributes{ContentType: "application/gzip", StorageClass: a.DefaultClass()}, Encryption: encryption,
 	}, copybody.Of(content))
 	b.Version = o.Version
 	return err
