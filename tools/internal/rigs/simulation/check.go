@@ -53,13 +53,14 @@ const (
 // checkAppend requires that a piece has the same bytes wherever it is written.
 func (w *world) checkAppend(d *disk, r *segment.Record) {
 	w.model.noteJournal(r)
+	w.checkNames(d, r)
 	if first, ok := w.model.written[r.Key]; !ok {
 		w.model.written[r.Key] = r.Data
 	} else if !bytes.Equal(first, r.Data) {
 		w.failLocked(Readable, "piece %v is written to %s with other bytes than before", r.Key, d.name)
 	}
 	if w.trace != nil {
-		w.trace.Debug("SIMULATION: append", "disk", d.name, "piece", r.Key, "key", r.Owner.Key)
+		w.trace.Debug("SIMULATION: append", "disk", d.name, "piece", r.Key, "key", w.ownerOf(r).Key)
 	}
 }
 

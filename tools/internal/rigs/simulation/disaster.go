@@ -86,7 +86,7 @@ func (w *world) recoverShards() (loss bool) {
 	command := func(dry bool) (*recovery.Report, error) {
 		run := &recovery.Run{
 			Place: w.operator, Hosts: w.operatorsHosts, WorkDir: dir, StartHosts: func() error { return nil },
-			Out: io.Discard, DryRun: dry, AcceptDataLoss: true,
+			Out: io.Discard, DryRun: dry, AcceptDataLoss: true, NamesKey: w.namesKey(),
 		}
 		return run.Recover(ctx, nil)
 	}

@@ -43,6 +43,8 @@ type disk struct {
 	appended map[segment.Key]*segment.Record
 	// badCells has the cell of a piece that cannot be read until the piece is written again.
 	badCells map[segment.Key]int
+	// keysVersion is that of the sealed keys beside its label, or 0.
+	keysVersion uint64
 	// slowBy is added to each access, from the next opening on.
 	slowBy time.Duration
 

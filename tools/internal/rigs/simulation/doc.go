@@ -45,6 +45,7 @@
 //     hash or by range, move them, maintenance, declare lost, set lifecycle expiry, set the quotas of the
 //     bucket and its owner, rotate keys as in docs/tasks/keys.md, back up, restore, recover shards.
 //   - Compression: in a third of the seeds above 100, it is switched on and off, and plans convert the versions.
+//   - Hidden names: a third of the seeds above 100 have them from the start, and a third from an event on.
 //
 // Most schedules have four to thirteen events, and a few have 30 or more. Nothing keeps them within the tolerance.
 //
@@ -117,6 +118,8 @@
 //     and of its owner equal a listing, and a quota accepts exactly the writes that fit.
 //   - (p) A retention in either mode and a legal hold reject what S3 rejects, and nothing else: deleting,
 //     shortening, removing and changing the mode, each with and without the bypass.
+//   - (q) No piece has the names key, or an encrypted owner that is not its stripe's. If names are hidden from the
+//     start, no record shows an object key, and no changes or checkpoint the name of the bucket.
 //
 // Two flags add a property each. Without them, a seed has neither its clients nor its checks.
 //

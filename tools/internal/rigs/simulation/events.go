@@ -79,6 +79,7 @@ var kinds = []struct {
 	{"compression", 0, (*world).switchCompression},      // for these, see addCompression
 	{"compression-plan", 0, (*world).convert},
 	{"batch-interrupted", 0, (*world).batchInterrupted}, // see addHardDisks
+	{"hide-names", 0, (*world).hideNames},               // see addHiddenNames
 	{"disk-read-only", 0, (*world).diskReadOnly},        // for these, see WithAgedDisks
 	{"pieces-damaged", 0, (*world).piecesDamaged},
 }

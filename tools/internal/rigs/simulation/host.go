@@ -14,6 +14,7 @@ import (
 	"ashlar/daemon/meta"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
 	"ashlar/segment"
 )
@@ -226,6 +227,7 @@ func (w *world) options(h *host, p *process, state vfs.FS) daemon.Options {
 			FS: state, Pebble: w.tunePebble, Hosts: w.dialer(p),
 			Placement: func(string) grpc.ClientConnInterface { return &quorumConn{w, p} },
 			Volume:    func() health.Volume { return w.volume(h) },
+			Keys:      func(keys topology.DiskKeys) topology.DiskKeys { return w.storeKeys(h, keys) },
 			OpenDisks: func(set daemon.DiskSet) {
 				w.change(func() { p.disks = &set })
 				w.syncDisks(h)

@@ -19,7 +19,7 @@ import (
 func (w *world) journal(without ...*disk) *journalread.Set {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	set := new(journalread.Set)
+	set := journalread.NewSet(w.namesKeyLocked())
 	for _, d := range w.disks {
 		if d.destroyed || slices.Contains(without, d) {
 			continue

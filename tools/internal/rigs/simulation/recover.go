@@ -316,9 +316,9 @@ func (w *world) garbage() string {
 	for _, d := range w.disks {
 		for key, r := range d.pieces {
 			switch other := seen[key]; {
-			case !d.serves(), w.setbacks.stranded(r.Owner):
+			case !d.serves(), w.setbacks.stranded(w.ownerOf(r)):
 			case w.model.stripes[key.Stripe] == nil && !key.Stripe.IsJournal():
-				return fmt.Sprintf("%s has piece %v of %s, which no version refers to", d.name, key, r.Owner.Key)
+				return fmt.Sprintf("%s has piece %v of %s, which no version refers to", d.name, key, w.ownerOf(r).Key)
 			case other != nil:
 				return fmt.Sprintf("%s and %s both have piece %v", d.name, other.name, key)
 			default:
@@ -378,6 +378,9 @@ func (w *world) populate() {
 	if _, err := w.operator.Wait(ctx, (*topology.Map).Formed); err != nil {
 		w.fail(Recovery, "the cluster does not form: %v", err)
 		return
+	}
+	if w.shape.HiddenNames {
+		w.awaitHiddenNames()
 	}
 	if w.shape.EmptyRanges {
 		w.insist(Recovery, "creating empty ranges", w.createEmptyRanges)

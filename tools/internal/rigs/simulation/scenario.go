@@ -52,6 +52,8 @@ type Shape struct {
 	LongStripes bool
 	// EmptyRanges gives the bucket partitions that can merge.
 	EmptyRanges bool
+	// HiddenNames gives the cluster a names key before the first request.
+	HiddenNames bool
 	// NoJournal makes the hosts report the level of version 2, so no journal begins. A test may end that.
 	NoJournal bool
 	Clients
@@ -119,6 +121,7 @@ func Generate(seed uint64) Scenario {
 	addCompression(&s)
 	addMerges(&s)
 	addHardDisks(&s)
+	addHiddenNames(&s)
 	return s
 }
 
@@ -182,6 +185,9 @@ func (s Scenario) String() string {
 	fmt.Fprintf(&b, "seed %d: %v, clients %+v, limits %+v\n", s.Seed, s.Shape, s.Shape.Clients, s.Shape.Limits)
 	if c := s.Shape.Compression; c.Switched {
 		fmt.Fprintf(&b, "  compression is on at first: %t\n", c.AtFirst)
+	}
+	if s.Shape.HiddenNames {
+		b.WriteString("  names are hidden from the start\n")
 	}
 	if s.Shape.EmptyRanges {
 		b.WriteString("  the bucket begins with empty ranges\n")

@@ -83,6 +83,7 @@ type world struct {
 
 	director
 	users
+	hiding
 }
 
 // newWorld starts a cluster. The returned function stops it.
@@ -96,6 +97,7 @@ func newWorld(s Scenario, log *slog.Logger) (*world, func()) {
 		result: Result{Seed: s.Seed, Counts: newCounts()}, director: director{doubts: map[doubtKey]*doubtAge{}},
 	}
 	w.log = slog.New(watcher{w, cmp.Or(log, slog.New(slog.DiscardHandler)).Handler()})
+	w.owners = map[ashlar.StripeID]ashlar.Owner{}
 	w.quorum.name, w.quorum.pacer = quorumName, &pacer{slowed: slowedOnLeader}
 	w.elect()
 	if s.Ageing == nil { // which installs its own
