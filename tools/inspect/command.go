@@ -9,8 +9,6 @@ import (
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
-
-	"ashlar/tools/internal/cli/ui"
 )
 
 // Command is `ashlar inspect`. It opens devices read-only and takes no hold of
@@ -226,13 +224,13 @@ func subcommand(use, short string, args cobra.PositionalArgs, fn func(m *medium,
 func (r *report) print(out io.Writer, asJSON bool) error {
 	if asJSON {
 		r.Notes, r.Problems = append([]string{}, r.Notes...), append([]string{}, r.Problems...)
-		return ui.JSON(out, r)
+		return writeJSON(out, r)
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, t := range r.Tables {
 		fmt.Fprintf(w, "%s, at %d: %s\n", t.Name, t.At, verdict(strings.Join(t.Problems, "; ")))
 		for _, f := range t.Fields {
-			fmt.Fprintf(w, "  %d\t%v\t%s\n", f.Offset, ui.Sprintf("%v", f.Value), f.Meaning)
+			fmt.Fprintf(w, "  %d\t%v\t%s\n", f.Offset, printable(f.Value), f.Meaning)
 		}
 		fmt.Fprintln(w)
 	}
@@ -245,11 +243,11 @@ func (r *report) print(out io.Writer, asJSON bool) error {
 	if len(r.Items) > 0 {
 		fmt.Fprintln(w, "OFFSET\tBYTES\tKIND\tWHAT\tCHECKSUMS")
 		for _, i := range r.Items {
-			fmt.Fprintf(w, "%d\t%d\t%s\t%s\t%s\n", i.Offset, i.Bytes, i.Kind, ui.Escape(i.What), verdict(i.Problem))
+			fmt.Fprintf(w, "%d\t%d\t%s\t%s\t%s\n", i.Offset, i.Bytes, i.Kind, printable(i.What), verdict(i.Problem))
 		}
 	}
 	for _, n := range r.Notes {
-		fmt.Fprintln(w, ui.EscapeLines(n))
+		fmt.Fprintln(w, n)
 	}
 	return w.Flush()
 }
