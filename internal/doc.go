@@ -7,6 +7,7 @@
 //   - subprocess runs a server as a child process, and freeport chooses its ports.
 //   - lateaddr waits for addresses that the machine does not have yet.
 //   - timedpath looks up paths on file systems that may hang.
+//   - accesskey finds the access key that the caller of a command has named.
 //   - webproxy decides which HTTP requests go through a proxy.
 //   - pebblecompact schedules the compactions of Pebble stores.
 //

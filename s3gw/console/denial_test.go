@@ -43,17 +43,20 @@ func TestProxyProtocol(t *testing.T) {
 	served := make(chan error)
 	go func() { served <- f.Serve(t.Context(), ln, nil) }()
 	t.Cleanup(func() { <-served })
-	for client, want := range map[string]int{"192.0.2.1": http.StatusSeeOther, "192.0.2.2": http.StatusForbidden} {
+	for _, c := range []struct {
+		client, forwarded string
+		want              int
+	}{{"192.0.2.1", "192.0.2.1", http.StatusSeeOther}, {"192.0.2.2", "192.0.2.1", http.StatusForbidden}, {"192.0.2.1", "192.0.2.2", http.StatusForbidden}} {
 		conn, err := net.Dial("tcp", ln.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer conn.Close()
 		form := keyForm("ANN", secret).Encode()
-		fmt.Fprintf(conn, "PROXY TCP4 %s 192.0.2.9 1234 443\r\nPOST %s HTTP/1.1\r\nHost: console\r\nX-Forwarded-For: 192.0.2.1\r\n"+
-			"Content-Type: application/x-www-form-urlencoded\r\nContent-Length: %d\r\n\r\n%s", client, signInPath, len(form), form)
-		if a, err := http.ReadResponse(bufio.NewReader(conn), nil); err != nil || a.StatusCode != want {
-			t.Errorf("%s: %v, %v; want %d", client, a, err, want)
+		fmt.Fprintf(conn, "PROXY TCP4 %s 192.0.2.9 1234 443\r\nPOST %s HTTP/1.1\r\nHost: console\r\nX-Forwarded-For: %s\r\n"+
+			"Content-Type: application/x-www-form-urlencoded\r\nContent-Length: %d\r\n\r\n%s", c.client, signInPath, c.forwarded, len(form), form)
+		if a, err := http.ReadResponse(bufio.NewReader(conn), nil); err != nil || a.StatusCode != c.want {
+			t.Errorf("%+v: %v, %v", c, a, err)
 		}
 	}
 }

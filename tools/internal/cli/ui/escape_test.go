@@ -32,7 +32,8 @@ func TestATerminalGetsTheSameTextInAnyPieces(t *testing.T) {
 		for rest := text; rest != ""; rest = rest[min(size, len(rest)):] {
 			e.Write([]byte(rest[:min(size, len(rest))]))
 		}
-		if e.write(len(e.held)); out.String() != want {
+		e.write(len(e.held))
+		if out.String() != want {
 			t.Errorf("in pieces of %d: %q", size, out.String())
 		}
 	}

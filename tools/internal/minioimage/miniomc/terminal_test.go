@@ -59,7 +59,8 @@ func TestNamesStayTextOnATerminal(t *testing.T) {
 	}
 	for _, line := range []string{"mc find ./", "ls"} {
 		var pipe strings.Builder
-		if run(line, &pipe); !strings.Contains(pipe.String(), name) {
+		run(line, &pipe)
+		if !strings.Contains(pipe.String(), name) {
 			t.Errorf("%s gives a script %q", line, pipe.String())
 		}
 	}
