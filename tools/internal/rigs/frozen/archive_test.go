@@ -16,25 +16,28 @@ import (
 
 const archiveSuffix = ".tar.xz"
 
-func (m *machine) tar(args ...string) {
-	cmd := exec.Command("tar", append([]string{"-C", m.dir}, args...)...)
+// tool runs a program of the real machine in the directory with the archive's content.
+func (m *machine) tool(name string, args ...string) {
+	cmd := exec.Command(name, args...)
+	cmd.Dir = m.dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		m.Fatalf("%v: %v\n%s", cmd, err, out)
 	}
 }
 
-// pack writes the stopped store to an archive. Space that is allocated but was never written becomes a hole.
+// pack writes the stopped store to an archive. Blocks of zeros become holes, which shrinks preallocated files.
 func (m *machine) pack(archive string) {
 	text, err := json.MarshalIndent(m.manifest, "", " ")
 	must(m.T, err)
 	must(m.T, os.WriteFile(filepath.Join(m.dir, "manifest.json"), text, 0o600))
-	m.tar("--create", "--file", archive, "--use-compress-program=xz -9e --threads=1", "--sparse",
+	m.tool("find", "data", "-type", "f", "-size", "+64k", "-exec", "fallocate", "--dig-holes", "{}", ";")
+	m.tool("tar", "--create", "--file", archive, "--use-compress-program=xz -9e --threads=1", "--sparse",
 		"--sort=name", "--numeric-owner", "--anchored", "--exclude=data/cluster/log/*", "manifest.json", "data", "secrets")
 }
 
 // unpack brings a store back as it was, and not as a copy that an operator has restored.
 func (m *machine) unpack(archive string) {
-	m.tar("--extract", "--file", archive, "--touch")
+	m.tool("tar", "--extract", "--file", archive, "--touch")
 	text, err := os.ReadFile(filepath.Join(m.dir, "manifest.json"))
 	must(m.T, err)
 	must(m.T, json.Unmarshal(text, &m.manifest))

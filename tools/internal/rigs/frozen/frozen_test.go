@@ -85,7 +85,22 @@ func TestEveryReleaseHasStores(t *testing.T) {
 	}
 }
 
+// followChangelog takes the upgrade steps that the changelog has for a store. They change no stored data.
+func followChangelog(m *machine) {
+	if !m.isByHand() || m.Version >= 7 {
+		return
+	}
+	const off = "tls-mode = 'off'\n"
+	for service, lines := range map[string]string{"placement": off, "daemon": off, "gateway": off + "default-encryption = 'none'\n"} {
+		path := m.path("/data/config/" + service + ".toml")
+		text, err := os.ReadFile(path)
+		must(m.T, err)
+		must(m.T, os.WriteFile(path, append([]byte(lines), text...), 0o600))
+	}
+}
+
 func openAndContinue(m *machine) {
+	followChangelog(m)
 	m.open()
 	m.check("at the first start", m.Probes)
 	m.awaitHealthy(int(topology.CurrentLevel()))
@@ -129,7 +144,9 @@ func restoreBackup(m *machine) {
 	}
 	m.stop(syscall.SIGTERM)
 	m.open()
-	m.check("after the restore", append(slices.Clone(m.Probes), request("GET", "/plain/new/object").wanting("404")))
+	// The audit log has grown since the backup.
+	saved := slices.DeleteFunc(slices.Clone(m.Probes), func(p probe) bool { return p.Grows })
+	m.check("after the restore", append(saved, request("GET", "/plain/new/object").wanting("404")))
 }
 
 // recoverFromDisks follows docs/tasks/recovery.md before this tree has ever opened the store. Version 6 has no

@@ -44,7 +44,7 @@ type manifest struct {
 	// Start has the command lines of the store, with semicolons. Standby is that of its standby site.
 	Start   string `json:"start"`
 	Standby string `json:"standby,omitempty"`
-	// Backup says that there is a backupFile, which is newer than all that Probes ask for.
+	// Backup says that there is a backupFile, which has all that Probes ask for, unless it grows.
 	Backup bool `json:"backup,omitempty"`
 	// Probes change nothing, and ignore object keys that begin with "new/".
 	Probes []probe `json:"probes"`
@@ -204,17 +204,28 @@ func (m *machine) compare(p probe) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.Want)) {
 		have, want := got[name], p.Want[name]
+		if m.Version == 1 && (strings.HasSuffix(name, "/LastModified") || strings.HasSuffix(name, "/CreationDate")) {
+			have, want = wholeSeconds(have), wholeSeconds(want) // later releases list no milliseconds
+		}
 		if p.Grows {
 			have = have[:min(len(have), len(want))]
 		}
 		if !slices.Equal(have, want) {
-			err = errors.Join(err, fmt.Errorf("%s is %.200q, want %.200q", name, have, want))
+			err = errors.Join(err, fmt.Errorf("%s is %.500s, want %.500s", name, strings.Join(have, ", "), strings.Join(want, ", ")))
 		}
 	}
 	if err != nil {
 		return fmt.Errorf("%s%s %.100s %s %s\n%w", p.Command, p.Request, p.Body, p.AccessKey, got["/Error/Message"], err)
 	}
 	return nil
+}
+
+func wholeSeconds(times []string) (whole []string) {
+	for _, text := range times {
+		text, _, _ = strings.Cut(text, ".")
+		whole = append(whole, text)
+	}
+	return whole
 }
 
 // check compares each probe once: a wrong response is a fault even if a later one is right.
