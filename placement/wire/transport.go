@@ -15,8 +15,8 @@ import (
 	"ashlar/daemon/transport"
 )
 
-// The released types wrap those of package transport, because apidiff takes an alias into another
-// package for a change.
+// These types wrap those of package transport. Callers outside the daemon name them through this
+// package.
 
 // LocalHost is the daemon at one end of a Unix socket.
 type LocalHost transport.LocalHost

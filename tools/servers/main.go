@@ -3,7 +3,7 @@
 //
 //	go run ./tools/servers              # as root, at the top of the repository
 //	go run ./tools/servers -short       # installs, stores and reads: for .ci/run
-//	go run ./tools/servers -upgrade     # from the first release, set up by hand, to the package and to TLS
+//	go run ./tools/servers -upgrade     # from the previous release, set up by hand, to the package and to TLS
 //	go run ./tools/servers -example     # follows docs/start/install-example.md
 //	go run ./tools/servers -setup       # ashlar setup on one server, and on three others
 //	go run ./tools/servers -alerts      # mail for a dead disk, its replacement and a lost quorum
@@ -23,7 +23,7 @@
 // /sys read-only.
 //
 // Their root file system is made once, with mmdebstrap, in the folder of -cache. It also needs
-// systemd-container, util-linux and awscli. The first release is built from the repository's
+// systemd-container, util-linux and awscli. The previous release is built from the repository's
 // history, which a shallow clone does not have.
 package main
 
@@ -75,7 +75,7 @@ func command() error {
 	update := flag.Bool("update", false, "write what the commands print into the console blocks of the manual")
 	kind := full
 	flag.BoolFunc("short", "install, store and read, and break nothing", func(string) error { kind = short; return nil })
-	flag.BoolFunc("upgrade", "take over servers that were set up by hand with the first release", func(string) error { kind = upgrade; return nil })
+	flag.BoolFunc("upgrade", "take over servers that were set up by hand with the previous release", func(string) error { kind = upgrade; return nil })
 	flag.BoolFunc("example", "follow the example installation, create a user and replace a disk", func(string) error { kind = example; return nil })
 	flag.BoolFunc("setup", "use ashlar setup on one server and on three others, recover one of each, and stop one", func(string) error { kind = setup; return nil })
 	flag.BoolFunc("alerts", "get mail for a dead disk, its replacement and two stopped servers", func(string) error { kind = alerts; return nil })
@@ -102,9 +102,9 @@ func command() error {
 	if err != nil {
 		return err
 	}
-	first := ""
+	previous := ""
 	if kind == upgrade {
-		if first, err = firstRelease(ctx, *cache); err != nil {
+		if previous, err = previousRelease(ctx, *cache); err != nil {
 			return err
 		}
 	}
@@ -128,7 +128,7 @@ func command() error {
 	if err := os.Mkdir(group, 0o755); err != nil {
 		return err
 	}
-	err = isolated(ctx, kind, root, deb, dir, first, fmt.Sprint(*update))
+	err = isolated(ctx, kind, root, deb, dir, previous, fmt.Sprint(*update))
 	if ctx.Err() != nil {
 		err = context.Cause(ctx) // the signal
 	}

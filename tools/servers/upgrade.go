@@ -12,18 +12,18 @@ import (
 	"time"
 )
 
-// firstCommit is the first release, which had no package.
-const firstCommit = "80bda36"
+// previousCommit is version 6.
+const previousCommit = "5e3d4ae0"
 
-// firstRelease returns a folder with the binary and the units of the first release, and builds
+// previousRelease returns a folder with the binary and the units of the previous release, and builds
 // it if it is not in the cache.
-func firstRelease(ctx context.Context, cache string) (string, error) {
-	folder := filepath.Join(cache, firstCommit)
+func previousRelease(ctx context.Context, cache string) (string, error) {
+	folder := filepath.Join(cache, previousCommit)
 	return folder, once(folder, func(making string) error {
 		tree := filepath.Join(making, "tree")
 		for _, line := range []string{
 			"mkdir " + tree,
-			"git archive " + firstCommit + " | tar -x -C " + tree,
+			"git archive " + previousCommit + " | tar -x -C " + tree,
 			"cd " + tree + " && CGO_ENABLED=0 go build -o ../ashlar ./tools/ashlar",
 			"mv " + tree + "/systemd " + making,
 			"rm -r " + tree,
@@ -38,7 +38,7 @@ func firstRelease(ctx context.Context, cache string) (string, error) {
 
 func (c *cluster) upgradeSteps() []step {
 	return []step{
-		{"the first release is set up by hand", func(context.Context) error { return c.each(c.byHand) }},
+		{"the previous release is set up by hand", func(context.Context) error { return c.each(c.byHand) }},
 		{"its services start", func(ctx context.Context) error { return errors.Join(c.startByHand(ctx), c.healthy(ctx)) }},
 		{"objects are stored and read", func(context.Context) error { return c.store(c.servers[0].s3()) }},
 		{"the package takes the place of what was set up by hand", func(context.Context) error { return c.each(c.takeOver) }},
@@ -55,7 +55,7 @@ func (c *cluster) upgradeSteps() []step {
 	}
 }
 
-// files are those of the first release for a service, with the addresses of the manual.
+// files are those of the previous release for a service, with the addresses of the manual.
 var files = map[string]string{
 	"placement": `name = "pNUMBER"
 dir = "/var/lib/ashlar/placement"
@@ -91,7 +91,7 @@ root-secret-file = "/etc/ashlar/root.secret"
 `,
 }
 
-// installByHand puts the files of the first release where they said that they belong.
+// installByHand puts the files of the previous release where an administrator would.
 var installByHand = []string{
 	"install -m 644 systemd/*.service systemd/*.timer systemd/*.target /etc/systemd/system/",
 	"install -m 644 systemd/ashlar.sysusers /usr/lib/sysusers.d/ashlar.conf",
@@ -101,12 +101,12 @@ var installByHand = []string{
 	"systemctl enable ashlar.target ashlar-placement ashlar-daemon ashlar-gateway ashlar-smart.timer",
 }
 
-// byHand installs and configures the first release, which had no package.
+// byHand installs the previous release without its package, and configures it without certificates and a keyring.
 func (c *cluster) byHand(s *server) error {
-	if _, err := run("cp", "-r", filepath.Join(c.first, "systemd"), s.path("/root")); err != nil {
+	if _, err := run("cp", "-r", filepath.Join(c.previous, "systemd"), s.path("/root")); err != nil {
 		return err
 	}
-	if _, err := run("cp", filepath.Join(c.first, "ashlar"), s.path("/usr/bin/ashlar")); err != nil {
+	if _, err := run("cp", filepath.Join(c.previous, "ashlar"), s.path("/usr/bin/ashlar")); err != nil {
 		return err
 	}
 	for _, line := range installByHand {
@@ -142,7 +142,7 @@ func (c *cluster) startByHand(ctx context.Context) error {
 			if _, err := s.sh(line); err != nil || !strings.Contains(line, "claim") {
 				return err
 			}
-			return until(ctx, time.Minute, s.disksAreGiven) // else the first release gives up
+			return until(ctx, time.Minute, s.disksAreGiven)
 		})
 		if err != nil {
 			return err

@@ -17,26 +17,26 @@ const stepTime = 10 * time.Minute
 
 // cluster is the servers and what a reader knows of them.
 type cluster struct {
-	manual  manual
-	net     *network.Network
-	servers []*server
-	dir     string // in memory, for everything that is written
-	deb     string // the package
-	first   string // folder of the first release
-	code    string // of large stripes
-	secret  string // of the first access key
+	manual   manual
+	net      *network.Network
+	servers  []*server
+	dir      string // in memory, for everything that is written
+	deb      string // the package
+	previous string // folder of the previous release
+	code     string // of large stripes
+	secret   string // of the first access key
 
 	update   bool  // write what commands print into the pages
 	outdated error // where the pages show something else
 }
 
 // within runs in the namespaces: it boots the servers and does all steps until one fails.
-func within(kind, root, deb, dir, first string, update bool) error {
+func within(kind, root, deb, dir, previous string, update bool) error {
 	m, err := readManual()
 	if err != nil {
 		return err
 	}
-	c := &cluster{manual: m, dir: dir, deb: deb, first: first, update: update, code: "8+4"}
+	c := &cluster{manual: m, dir: dir, deb: deb, previous: previous, update: update, code: "8+4"}
 	disks := 4 // three servers hold the widest stripe
 	if kind == short {
 		c.code, disks = "2+1", 1 // a disk is measured for 20 seconds when it is claimed

@@ -2,7 +2,7 @@
 //
 // A cluster of processes, with internal TLS and a keyring, meets Chromium behind a TLS proxy, the
 // OpenID Connect provider oidc-provider, OpenLDAP's slapd, minio-go and Vault. All listen on
-// loopback. With -older, a gateway of an earlier release must reject the users' credentials.
+// loopback.
 //
 // TestOpenLDAP and TestSamba take their settings from the manual. Samba runs as a domain controller.
 //

@@ -29,7 +29,6 @@ import (
 )
 
 var (
-	older  = flag.String("older", "", "`binary` of version 3, to run as a gateway at the end")
 	shot   = flag.String("shot", "", "PNG `file` for a screenshot of the sign-in page")
 	update = flag.Bool("update", false, "write the output that the manual shows")
 )
@@ -103,11 +102,8 @@ func TestSignOn(t *testing.T) {
 	o.rejectPasswords()
 	o.removeOIDCUser()
 	o.removeLDAPUser()
-	key := o.outage(local)
+	o.outage(local)
 	o.checkLogs()
-	if *older != "" {
-		o.olderGateway(local, key)
-	}
 }
 
 func (o *organisation) startDriver(dir, site string) {
@@ -265,7 +261,7 @@ func (o *organisation) removeLDAPUser() {
 }
 
 // outage stops both providers, and later changes their URLs. It returns a key that still works.
-func (o *organisation) outage(local *credentials.Credentials) *credentials.Credentials {
+func (o *organisation) outage(local *credentials.Credentials) {
 	o.do("groups", "cy", "writers")
 	cy, bob := o.signIn("oidc", "cy"), o.signIn("ldap", "bob")
 	o.do("fault", "down")
@@ -290,7 +286,6 @@ func (o *organisation) outage(local *credentials.Credentials) *credentials.Crede
 	want(o.t, o.ashlar("key", "list"), "Unconfirmed at "+former)
 	want(o.t, o.access(o.signIn("oidc", "cy")), writes)
 	want(o.t, o.access(cy), unknownKey)
-	return bob
 }
 
 func (o *organisation) checkLogs() {
@@ -314,22 +309,6 @@ func (o *organisation) checkLogs() {
 	for _, secret := range []string{"wörd", url.QueryEscape(password), clientSecret, "(uid=*"} {
 		if strings.Contains(all, secret) {
 			o.t.Errorf("a log has %q", secret)
-		}
-	}
-}
-
-func (o *organisation) olderGateway(local, key *credentials.Credentials) {
-	session := o.sts("bob", password)
-	want(o.t, o.access(key)+o.access(session), writes+writes)
-	check(o.StopProcess("g2"))
-	start(o.t, exec.Command(*older, "gateway", "--config", file(o.t, withoutKey(o.original["g2"], "local-host"))))
-	awaitOK(o.t, http.DefaultClient, o.Gateways()[1]+"/-/ready")
-	o.await("older gateway, local key", local, writes)
-	for what, as := range map[string]*credentials.Credentials{"key": key, "session": session} {
-		got := o.access(as)
-		o.t.Logf("older gateway, bob's %s: %s", what, got)
-		if strings.Contains(got, "OK") {
-			o.t.Fail()
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"maps"
 	"slices"
@@ -26,8 +25,6 @@ import (
 	"ashlar/tools/internal/rigs/clustertest"
 	"ashlar/tools/internal/rigs/released"
 )
-
-var otherSite = flag.String("upgrade.site", "5b56bb01", "the release of the other site of a pair: a commit, or the absolute path of a binary")
 
 // site is a small cluster in one process. Its commands are those of its own release.
 type site struct {
@@ -188,7 +185,7 @@ func (c *contents) compare(s *site) error {
 }
 
 func TestSitesOfTwoReleases(t *testing.T) {
-	older, current := released.Program(t, *otherSite), devtest.Program(t)
+	older, current := released.Program(t, *from), devtest.Program(t)
 	t.Run("older primary", func(t *testing.T) { pairReleases(t, older, current) })
 	t.Run("older standby", func(t *testing.T) { pairReleases(t, current, older) })
 }
@@ -199,10 +196,11 @@ func pairReleases(t *testing.T, ofEast, ofWest string) {
 	east.peer, west.peer = west.url, east.url
 	east.start(ofEast)
 	west.start(ofWest)
-	complete := func() (warnings []string) {
+	complete := func() {
 		t.Helper()
 		now := time.Now()
-		return append(east.awaitComplete(now).Warnings, west.awaitComplete(now).Warnings...)
+		east.awaitComplete(now)
+		west.awaitComplete(now)
 	}
 	c := &contents{versions: map[string]string{}}
 	east.run("bucket create " + *bucket + " --versioning")
@@ -228,9 +226,7 @@ func pairReleases(t *testing.T, ofEast, ofWest string) {
 		t.Fatalf("the standby has kept no deleted version: %v", err)
 	}
 	t.Log("the primary alone does not shorten the delay")
-	if _, err := east.ask("site add other --keep-deleted 0"); (err == nil) != (ofWest == devtest.Program(t)) {
-		t.Fatalf("a shorter delay for the standby %s: %v", ofWest, err)
-	}
+	east.run("site add other --keep-deleted 0")
 	if status := west.awaitComplete(time.Now()); status.KeepDeletedSeconds != 3600 {
 		t.Fatalf("the standby says %+v", status)
 	}
@@ -259,12 +255,7 @@ func pairReleases(t *testing.T, ofEast, ofWest string) {
 			s.start(current)
 		}
 	}
-	west.eventually(func() error {
-		if warnings := complete(); strings.Contains(fmt.Sprint(warnings), "version 5") {
-			return fmt.Errorf("warnings: %q", warnings)
-		}
-		return nil
-	})
+	complete()
 	for _, s := range []*site{east, west} {
 		must(t, c.compare(s))
 		for _, o := range c.current {
@@ -273,50 +264,4 @@ func pairReleases(t *testing.T, ofEast, ofWest string) {
 			}
 		}
 	}
-	if ofWest != west.current {
-		downgradeStandby(t, east, west, ofWest)
-	}
-}
-
-// downgradeStandby starts the older release too early, and then as the manual says.
-func downgradeStandby(t *testing.T, primary, standby *site, older string) {
-	primary.run("bucket create plain")
-	overwrite := func() replication.SiteStatus {
-		_, err := primary.s3.PutObject(t.Context(), &s3.PutObjectInput{Bucket: aws.String("plain"), Key: aws.String("k"), Body: strings.NewReader(time.Now().String())})
-		must(t, err)
-		return standby.awaitComplete(time.Now())
-	}
-	standby.eventually(func() error { // the feature level takes seconds to rise
-		if status := overwrite(); status.NeedsVersion == 0 {
-			return fmt.Errorf("the standby says %+v", status)
-		}
-		return nil
-	})
-
-	t.Log("the older release leaves an overwritten version alone")
-	standby.start(older)
-	_, err := standby.ask("site promote --force --deletions apply")
-	if err == nil {
-		t.Fatal("the older release has promoted the standby")
-	}
-	t.Log(err)
-	primary.eventually(func() error {
-		if out, err := primary.ask("site status"); !bytes.Contains(out, []byte("written by a newer program")) {
-			return fmt.Errorf("the primary says %s, %v", out, err)
-		}
-		return nil
-	})
-	standby.start(primary.current)
-	if out, err := standby.ask("site deletions --list"); !bytes.Contains(out, []byte("plain/k")) {
-		t.Fatalf("the standby keeps %s, %v", out, err)
-	}
-
-	t.Log("without such versions, the standby can be downgraded")
-	primary.run("site add other --keep-deleted 0")
-	standby.awaitComplete(time.Now())
-	standby.run("site deletions --keep-deleted 0 --accept-data-loss")
-	standby.run("site deletions --apply --accept-data-loss")
-	standby.start(older)
-	overwrite()
-	standby.run("site verify --deep")
 }

@@ -5,7 +5,6 @@ package upgrade
 import (
 	"encoding/json"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -20,35 +19,17 @@ import (
 	"ashlar/tools/internal/rigs/released"
 )
 
-// Version 2 splits no partitions, so it is no case of this test.
 func TestSplitPartitionsContinueToSplit(t *testing.T) {
-	cases := 0
-	for name := range strings.SplitSeq(*from, ",") {
-		older := released.Program(t, name)
-		help, err := (&cluster{}).command(t.Context(), older, "dev", "--help").Output()
-		must(t, err)
-		if strings.Contains(string(help), "--partition-size") {
-			cases++
-			t.Run(filepath.Base(name), func(t *testing.T) { continueToSplit(t, name, older) })
-		}
-	}
-	if cases == 0 {
-		t.Skipf("none of %s splits partitions", *from)
-	}
-}
-
-func continueToSplit(t *testing.T, name, older string) {
+	older := released.Program(t, *from)
 	c := newCluster(t, older, "--partition-size", "64KiB")
 	c.restart(older, services...)
 	c.await("the release is healthy", healthy)
 	client := clustertest.S3Client(t, c.url, c.cfg)
 	clustertest.MakeBucket(t, client)
 
-	unsplit := c.partitions()[0].OneIn
 	byRange := func(p store.Partition) bool { return p.From+p.To != "" }
-	// Version 3 splits by hash, later releases by range.
-	objects := c.fillUntil(client, nil, "split", 1, func(p store.Partition) bool { return p.OneIn > unsplit || byRange(p) })
-	t.Logf("%s: %d objects in %d partitions", filepath.Base(name), len(objects), len(c.partitions()))
+	objects := c.fillUntil(client, nil, "split by range", 1, byRange)
+	t.Logf("the release: %d objects in %d partitions", len(objects), len(c.partitions()))
 	list := &s3.ListObjectsV2Input{Bucket: new(clustertest.BucketName), MaxKeys: new(int32(50))}
 	first, err := client.ListObjectsV2(t.Context(), list)
 	must(t, err)

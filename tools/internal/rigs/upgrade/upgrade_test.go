@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -28,7 +27,7 @@ import (
 	"ashlar/tools/operate"
 )
 
-var from = flag.String("upgrade.from", "02a6e66,00d1a08,6c558a74,5b56bb01", "the releases to upgrade from: commits, or absolute paths of binaries")
+var from = flag.String("upgrade.from", "5e3d4ae0", "the previous release: a commit, or the absolute path of a binary")
 
 func TestMain(m *testing.M) { clustertest.Main(m) }
 
@@ -43,52 +42,50 @@ func upgraded(st health.Status) bool {
 }
 
 func TestUpgradeAndRollback(t *testing.T) {
-	for name := range strings.SplitSeq(*from, ",") {
-		t.Run(filepath.Base(name), func(t *testing.T) {
-			older := released.Program(t, name)
-			c := newCluster(t, older)
-			c.restart(older, services...)
-			c.await("the release is healthy", healthy)
-			w := startWriter(t, clustertest.S3Client(t, c.url, c.cfg))
-
-			for _, name := range services {
-				c.restart(c.current, name)
-				w.awaitWrites(t)
-				c.await(name+" is upgraded", healthy)
-			}
-			c.await("the upgrade is complete", upgraded)
-
-			level := rollBack(c, older, w)
-			c.restart(c.current, "b1", "p2")
-			c.await("the second upgrade is complete", upgraded)
-			if level < topology.Level3 {
-				rollBackTooLate(c, older)
-			}
+	older := released.Program(t, *from)
+	c := newCluster(t, older)
+	c.restart(older, services...)
+	c.await("the release is healthy", healthy)
+	w := startWriter(t, clustertest.S3Client(t, c.url, c.cfg))
+	change := func(program string, names ...string) {
+		for _, name := range names {
+			c.restart(program, name)
 			w.awaitWrites(t)
-			objects := w.stop()
-			clustertest.CheckAll(t, w.s3, objects, "at the end")
-			t.Logf("read %d objects; %d PUTs failed", len(objects), w.failed)
-
-			c.await("the journal is complete", upgraded)
-			c.services.Stop(syscall.SIGKILL, services...)
-			states, err := filepath.Glob(filepath.Join(c.cfg.Dir, "hosts", "*", "state"))
-			must(t, err)
-			if len(states) != 3 {
-				t.Fatalf("state directories: %v", states)
-			}
-			for _, dir := range append(states, filepath.Join(c.cfg.Dir, "placement")) {
-				must(t, os.RemoveAll(dir))
-			}
-			out, err := c.try("recover", "--dry-run", "--dir", c.cfg.Dir)
-			must(t, err)
-			t.Logf("ashlar recover --dry-run\n%s", out)
-		})
+			c.await(name+" has restarted", healthy)
+		}
 	}
+
+	// The last upgraded service rules out a downgrade, so one always runs the release until the end.
+	change(c.current, services[:len(services)-1]...)
+	rollBack(c, older, w)
+	change(c.current, "g1")
+	change(older, "g1")
+	clustertest.CheckAll(t, w.s3, w.objects(), "after the rollback")
+	change(c.current, "b1", "p2", "g1")
+	c.await("the upgrade is complete", upgraded)
+	c.awaitFormat(topology.FormatKeys)
+	w.awaitWrites(t)
+	objects := w.stop()
+	clustertest.CheckAll(t, w.s3, objects, "after the upgrade")
+	t.Logf("read %d objects; %d PUTs failed", len(objects), w.failed)
+
+	c.expectRejection(older, w.s3, objects)
+	c.services.Stop(syscall.SIGKILL, services...)
+	states, err := filepath.Glob(filepath.Join(c.cfg.Dir, "hosts", "*", "state"))
+	must(t, err)
+	if len(states) != 3 {
+		t.Fatalf("state directories: %v", states)
+	}
+	for _, dir := range append(states, filepath.Join(c.cfg.Dir, "placement")) {
+		must(t, os.RemoveAll(dir))
+	}
+	out, err := c.try("recover", "--dry-run", "--dir", c.cfg.Dir)
+	must(t, err)
+	t.Logf("ashlar recover --dry-run\n%s", out)
 }
 
-// rollBack runs the second server with the older release until that has searched for orphans, and
-// returns the feature level of that release.
-func rollBack(c *cluster, older string, w *writer) topology.Level {
+// rollBack runs the second server with the older release until that has searched for orphans.
+func rollBack(c *cluster, older string, w *writer) {
 	t := c.t
 	config, err := os.ReadFile(c.file("b1"))
 	must(t, err)
@@ -96,20 +93,16 @@ func rollBack(c *cluster, older string, w *writer) topology.Level {
 	must(t, os.WriteFile(c.file("b1"), []byte(hasty), 0o600))
 	defer func() { must(t, os.WriteFile(c.file("b1"), config, 0o600)) }()
 	c.restart(older, "b1", "p2")
-	st := c.await("the rollback lowers the level", func(st health.Status) bool {
-		return healthy(st) && st.FeatureLevel != 0 && st.FeatureLevel < topology.CurrentLevel() && clustertest.Raised(st, health.VersionsMixed, "")
+	c.await("the status names both versions", func(st health.Status) bool {
+		return healthy(st) && st.FeatureLevel == topology.CurrentLevel()-1 && clustertest.Raised(st, health.VersionsMixed, "")
 	})
 	_, err = c.try("user", "create", "ann", "--endpoint", c.url)
 	must(t, err)
 	_, err = c.try("key", "create", "ann", "--id", "given", "--secret-file", c.secretFile(), "--endpoint", c.url)
-	if rejected := err != nil && strings.Contains(err.Error(), "version 3"); rejected != (st.FeatureLevel < topology.Level3) || !rejected && err != nil {
-		t.Errorf("a given access key at level %d: %v", st.FeatureLevel, err)
-	}
-	if st.FeatureLevel >= topology.Level5 {
-		// This raises the format of the cluster map, which must not lock that release out.
-		_, err = c.try("bucket", "compression", clustertest.BucketName, "on", "--placement", c.members)
-		must(t, err)
-	}
+	must(t, err)
+	// This raises the format of the cluster map, which must not lock that release out.
+	_, err = c.try("bucket", "compression", clustertest.BucketName, "on", "--placement", c.members)
+	must(t, err)
 	time.Sleep(35 * time.Second) // two searches, and the confirmation between them
 	w.awaitWrites(t)
 	c.await("the older server serves with all its disks", func(st health.Status) bool {
@@ -122,41 +115,12 @@ func rollBack(c *cluster, older string, w *writer) topology.Level {
 	if !slices.ContainsFunc(garbage.Hosts, func(r orphan.Report) bool { return r.Name == "b1" && r.Looked > 0 }) {
 		t.Errorf("the older daemon has not searched for orphans: %s", out)
 	}
-	log, err := os.ReadFile(c.log("b1"))
-	must(t, err)
-	// Later releases know the journal, and free the stripes that they no longer need.
-	if freed := regexp.MustCompile(`.*nothing refers to was freed.* key=(shard-[0-9]+|map)/.*`).Find(log); freed != nil && st.FeatureLevel < topology.Level3 {
-		t.Errorf("the older daemon freed the journal: %s", freed)
-	}
-	return st.FeatureLevel
 }
 
 func (c *cluster) secretFile() string {
 	path := filepath.Join(c.t.TempDir(), "secret")
 	must(c.t, os.WriteFile(path, []byte("a given secret"), 0o600))
 	return path
-}
-
-// rollBackTooLate starts version 2 in a cluster that has a storage class.
-func rollBackTooLate(c *cluster, older string) {
-	_, err := c.try("class", "create", "FAST", "--code", "2+2", "--stripe-size", "2MiB", "--placement", c.members)
-	must(c.t, err)
-	// One after the other: a daemon that asks only the older member is not seen by the others.
-	c.restart(older, "b1")
-	c.await("the status names the host", func(st health.Status) bool {
-		return clustertest.Raised(st, health.ServiceTooOld, "b1") && st.Hosts.Up == 2
-	})
-	c.restart(older, "p2")
-	st := c.await("the status names both services", func(st health.Status) bool {
-		return clustertest.Raised(st, health.ServiceTooOld, "b1") && clustertest.Raised(st, health.ServiceTooOld, "p2") && st.Hosts.Up == 2
-	})
-	if st.Placement.Voting != 2 || slices.ContainsFunc(st.Codes, func(c health.Code) bool { return strings.Contains(c.Next, "power") }) {
-		c.t.Errorf("%+v, %+v", st.Placement, st.Codes)
-	}
-	c.restart(c.current, "b1", "p2")
-	c.await("both are back", func(st health.Status) bool {
-		return upgraded(st) && !clustertest.Raised(st, health.ServiceTooOld, "b1")
-	})
 }
 
 // writer stores two objects a second. A PUT may fail while the only gateway restarts, and a large
@@ -196,18 +160,19 @@ func startWriter(t *testing.T, client *s3.Client) *writer {
 	return w
 }
 
-func (w *writer) count() int {
+// objects returns those that were acknowledged so far.
+func (w *writer) objects() []clustertest.Object {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return len(w.stored)
+	return slices.Clip(w.stored)
 }
 
 // awaitWrites returns when an object of each size has been stored.
 func (w *writer) awaitWrites(t *testing.T) {
 	t.Helper()
-	want := w.count() + 4
+	want := len(w.objects()) + 4
 	devtest.Eventually(t, patience, func() error {
-		if n := w.count(); n < want {
+		if n := len(w.objects()); n < want {
 			return fmt.Errorf("%d objects are stored, want %d", n, want)
 		}
 		return nil
