@@ -2,8 +2,9 @@
 //
 // Each archive in testdata is a small store that the binary of a release wrote, and that was then stopped or
 // killed. It has a manifest with that release's responses. The test opens the store with the binary of this tree,
-// compares the responses, waits for HEALTHY, writes, and restarts. It also restores the store's metadata backup, and
-// recovers stores of version 6 and later without their state directories. It uses only commands and HTTP.
+// compares the responses, waits for HEALTHY, writes, and restarts. It then restores the store's metadata backup, or
+// recovers it from the data disks and the root secret. Stores of version 6 are also recovered before any upgrade.
+// The test uses only commands and HTTP.
 //
 // A store names its paths and ports, so each test runs in namespaces of its own, and needs root. An archive never
 // changes once it is committed. For a new release, add its stores to recipes_test.go, and write those that are missing:

@@ -119,8 +119,25 @@ func openAndContinue(m *machine) {
 	m.open()
 	written := slices.DeleteFunc(slices.Clone(m.Sequel), func(p probe) bool { return p.Want["sha256"] == nil })
 	m.check("after a restart", slices.Concat(m.Probes, written))
-	if m.Backup {
+	switch {
+	case m.Backup:
 		restoreBackup(m)
+	case m.isContainer() || strings.Contains(m.Name(), "-repairs-"):
+		m.awaitHealthy(int(topology.CurrentLevel()))
+		m.stop(syscall.SIGTERM)
+		m.loseAllButDisks()
+		m.run("recover" + m.where())
+		m.open()
+		m.check("after a recovery without the keyring", slices.Concat(m.Probes, written))
+	}
+}
+
+// loseAllButDisks leaves the data disks, and the description of a dev cluster.
+func (m *machine) loseAllButDisks() {
+	if m.isDev() {
+		m.remove(devDir+"/placement", devDir+"/hosts/*/state", devDir+"/tls", devDir+"/etc")
+	} else {
+		m.remove("/data/config", "/data/state")
 	}
 }
 
@@ -150,14 +167,14 @@ func restoreBackup(m *machine) {
 }
 
 // recoverFromDisks follows docs/tasks/recovery.md before this tree has ever opened the store. Version 6 has no
-// keys on its disks, so the keyring stays.
+// keys on its disks, so it needs its keyring.
 func recoverFromDisks(m *machine) {
 	if m.isDev() {
 		m.remove(devDir+"/placement", devDir+"/hosts/*/state", devDir+"/tls")
 		m.run("recover" + m.where())
 	} else {
 		must(m.T, os.Rename(m.dir+"/data/config/keyring", m.dir+"/secrets/keyring"))
-		m.remove("/data/config", "/data/state")
+		m.loseAllButDisks()
 		m.run("recover --keyring /run/secrets/keyring")
 	}
 	m.open()

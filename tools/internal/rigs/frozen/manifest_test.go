@@ -196,11 +196,17 @@ func (m *machine) signedRequest(p probe) (*http.Request, error) {
 	return req, signer.SignHTTP(m.Context(), key, req, payload, service, "us-east-1", time.Now())
 }
 
+// unavailable is the error code of 503.
+const unavailable = "ServiceUnavailable"
+
 // compare returns an error unless today's response has all that the probe wants. It may have further names.
 func (m *machine) compare(p probe) error {
 	got, err := m.ask(p)
 	if err != nil {
 		return err
+	}
+	if slices.Equal(got["status"], []string{"503"}) {
+		return fmt.Errorf("%s: %s: %s", p.Request, unavailable, got["/Error/Message"])
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.Want)) {
 		have, want := got[name], p.Want[name]
@@ -228,16 +234,22 @@ func wholeSeconds(times []string) (whole []string) {
 	return whole
 }
 
-// check compares each probe once: a wrong response is a fault even if a later one is right.
+// check repeats a probe only while the store says to try again: a wrong response is a fault even if a later one is right.
 func (m *machine) check(when string, probes []probe) {
 	m.Helper()
 	if len(probes) == 0 {
 		m.Errorf("%s: there is nothing to check", when)
 	}
 	for _, p := range probes {
-		if err := m.compare(p); err != nil {
-			m.Errorf("%s: %v", when, err)
-		}
+		m.eventually(func() error {
+			err := m.compare(p)
+			if err != nil && strings.Contains(err.Error(), unavailable) {
+				return fmt.Errorf("%s: %w", when, err)
+			} else if err != nil {
+				m.Errorf("%s: %v", when, err)
+			}
+			return nil
+		})
 	}
 	if m.Failed() {
 		m.FailNow()
