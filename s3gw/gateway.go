@@ -231,7 +231,7 @@ func (c *Config) accounts(root iam.KeyConfig) (*iam.Static, error) {
 func (c *Config) openKeys() (keys store.Keys, err error) {
 	live, err := ring.Follow(c.KeyringFile)
 	if errors.Is(err, os.ErrNotExist) {
-		err = fmt.Errorf("%w: copy the keyring from another gateway or from your copy; for a new cluster, run `ashlar keyring add --keyring %s`", err, c.KeyringFile)
+		err = fmt.Errorf("%w: copy it from another gateway, or run `ashlar keyring recover`; for a new cluster, run `ashlar keyring add --keyring %s`", err, c.KeyringFile)
 	}
 	if err != nil {
 		return nil, invalid("keyring-file", err)

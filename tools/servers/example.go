@@ -78,10 +78,12 @@ func (c *cluster) exampleGateways() error {
 		}
 	}
 	c.secret = first["/etc/ashlar/root.secret"]
+	command := "ashlar cert https-ca"
 	for _, s := range c.servers {
 		s.endpoint = "https://" + s.ip + ":9443"
+		command += " " + s.ip // unlike the manual's, these addresses are not private
 	}
-	ca, err := c.servers[0].sh("ashlar cert https-ca")
+	ca, err := c.servers[0].sh(command)
 	if err != nil {
 		return err
 	}

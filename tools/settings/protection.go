@@ -117,14 +117,16 @@ func (f *File) lacksKey(c *s3gw.Config) (mayArrive bool, err error) {
 		line, remedy = f.line("vault"), "Create a key in the Transit engine, and name it below [vault]:\n      sse-s3-key = \"NAME\""
 	case c.KeyringFile == "":
 		const path = configDir + "keyring"
-		remedy = "If another gateway has a keyring, copy it to " + path + ". Otherwise create it, and copy it to the other gateways:\n      " + add + path +
+		remedy = "If the cluster has a keyring, copy it to " + path + " from another gateway, or run `ashlar keyring recover --keyring " + path + "`." +
+			"\n  Otherwise create it, and copy it to the other gateways:\n      " + add + path +
 			"\n  Then add this as the first line of the file:\n      keyring-file = \"" + path + "\""
 	default:
 		if r, err := keyring.Read(c.KeyringFile); err != nil || r.Seals(store.SSES3) { // the gateway reports the error
 			return true, nil
 		}
 		mayArrive, line = true, f.line("keyring-file")
-		remedy = "If another gateway has a keyring with an sse-s3 line, copy it. Otherwise add a key, and copy the file to the other gateways:\n      " + add + c.KeyringFile
+		remedy = "If the cluster has an sse-s3 key, copy the keyring from another gateway, or run `ashlar keyring recover`." +
+			"\n  Otherwise add a key, and copy the file to the other gateways:\n      " + add + c.KeyringFile
 	}
 	return mayArrive, f.at(line, errors.New("the gateway does not start without a key that encrypts objects.\n  "+remedy+
 		"\n  Or, to store objects unencrypted, add this as the first line of the file:\n      default-encryption = \"none\""))

@@ -56,6 +56,7 @@ if [ $first = no ] || [ -n "$running" ]; then
 fi
 if [ -n "$running" ]; then
 	echo "ashlar: still running the previous version:$running"
+	echo "ashlar: read the upgrade steps in the changelog of this release. Some of them cannot be undone."
 	echo "ashlar: restart ashlar-daemon on all servers first, then ashlar-placement, then ashlar-gateway."
 	echo "ashlar: restart one service on one server at a time, and wait until 'ashlar status' says HEALTHY before the next."
 fi
