@@ -10,6 +10,7 @@
 //   - accesskey finds the access key that the caller of a command has named.
 //   - webproxy decides which HTTP requests go through a proxy.
 //   - pebblecompact schedules the compactions of Pebble stores.
+//   - secrets keeps a container's secrets in memory, and seals its key files.
 //
 // Agreements between services and commands:
 //

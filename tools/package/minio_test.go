@@ -307,7 +307,7 @@ func endlessButNoClient(t *testing.T, bundle string) {
 		"/tmp/stay & . /tmp/gate", ". /tmp/gate & /tmp/stay", "/tmp/stay | . /tmp/gate", "sleep infinity < <(. /tmp/gate)", "/tmp/plain",
 		"touch /tmp/waits; timeout 1h /tmp/stay",
 		"MINIO_KMS_MASTER_KEY=k:x /tmp/serve; touch /tmp/waits; sleep infinity",
-		"ashlar container; touch /tmp/waits; sleep infinity",
+		"unset MINIO_ROOT_USER MINIO_ROOT_PASSWORD; ashlar container; touch /tmp/waits; sleep infinity",
 		"cd /absent && minio server /data; touch /tmp/waits; sleep infinity",
 		"/tmp/serve >/absent/log & wait; touch /tmp/waits; sleep infinity",
 		"cd /absent && /tmp/serve; touch /tmp/waits; sleep infinity",

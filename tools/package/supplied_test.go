@@ -19,7 +19,8 @@ func hasNoSecrets(t *testing.T, volume string, more ...string) {
 		args = append(args, "-e", text)
 	}
 	grep := exec.Command("grep", append(args, volume+"/config", volume+"/state")...)
-	if out, _ := grep.CombinedOutput(); grep.ProcessState.ExitCode() != 1 {
+	out, _ := grep.CombinedOutput() // the exit code tells
+	if grep.ProcessState.ExitCode() != 1 {
 		t.Errorf("these have secrets:\n%s", out)
 	}
 }

@@ -32,7 +32,8 @@ func keysIn(text []byte, variable string) (all []secrets.Key, current *secrets.K
 		}
 		key := secrets.Key{From: variable}
 		key.Secret, _ = base64.StdEncoding.DecodeString(f[2])
-		if all = append(all, key); f[0] == keyring.KindS3 {
+		all = append(all, key)
+		if f[0] == keyring.KindS3 {
 			current = &key
 		}
 	}
@@ -43,7 +44,8 @@ func keysIn(text []byte, variable string) (all []secrets.Key, current *secrets.K
 // for a key of a keyring, so a keyring with that key opens the volume too.
 func readSupplied(getenv func(string) string, given *givenKeyring, clusterSecret string, kms minioserver.KMSKey) (keys secrets.Keys, err error) {
 	add := func(all []secrets.Key, current *secrets.Key) {
-		if keys.All = append(keys.All, all...); keys.Current == nil {
+		keys.All = append(keys.All, all...)
+		if keys.Current == nil {
 			keys.Current = current
 		}
 	}

@@ -85,7 +85,8 @@ func (r *Installer) SaveRecord() error {
 	if err != nil {
 		return err
 	}
-	if text = append(text, '\n'); r.Record.Unwritten != nil {
+	text = append(text, '\n')
+	if r.Record.Unwritten != nil {
 		if text, err = sealed.Seal(r.ConfigPath(RecordFile), text); err != nil {
 			return err
 		}
