@@ -65,7 +65,21 @@ func verified(t *testing.T, c *dev.Cluster) stripesHave {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v, err := inspect.Verify(t.Context(), disks, inspect.VerifyOptions{Settle: clustertest.MissingAfter, Refers: func(ctx context.Context, all []inspect.Stripe) ([]bool, error) { return refers(ctx, c, all) }})
+	v, err := inspect.Verify(t.Context(), disks, inspect.VerifyOptions{
+		Settle: clustertest.MissingAfter,
+		Refers: func(ctx context.Context, all []inspect.Stripe) (refers []bool, err error) {
+			err = askAbout(ctx, c, operate.StripeRefers, all, &refers)
+			return refers, err
+		},
+		Decrypt: func(ctx context.Context, all []inspect.Stripe) ([]inspect.Stripe, error) {
+			var told []operate.Owned
+			err := askAbout(ctx, c, operate.StripeOwners, all, &told)
+			for i, o := range told {
+				all[i].Bucket, all[i].Key, all[i].NamesKey = o.Bucket, string(o.Key), o.NamesKey
+			}
+			return all, err
+		},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,20 +89,20 @@ func verified(t *testing.T, c *dev.Cluster) stripesHave {
 	}
 }
 
-func refers(ctx context.Context, c *dev.Cluster, all []inspect.Stripe) (refers []bool, err error) {
+func askAbout(ctx context.Context, c *dev.Cluster, question string, all []inspect.Stripe, answer any) error {
 	var owned []operate.Owned
 	for _, s := range all {
-		owned = append(owned, operate.Owned{Stripe: s.ID, Bucket: s.Bucket, Key: []byte(s.Key), Part: s.Part})
+		owned = append(owned, operate.Owned{Stripe: s.ID, Bucket: s.Bucket, Key: []byte(s.Key), Part: s.Part, NamesKey: s.NamesKey})
 	}
 	list, err := json.Marshal(owned)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	b, err := c.Ask(ctx, operate.StripeRefers, []string{string(list)})
-	if err == nil {
-		err = json.Unmarshal(b, &refers)
+	b, err := c.Ask(ctx, question, []string{string(list)})
+	if err != nil {
+		return err
 	}
-	return refers, err
+	return json.Unmarshal(b, answer)
 }
 
 // agree waits until the report and the disks say the same, and returns it.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/namekey"
 	"ashlar/tools/inspect"
 )
 
@@ -51,10 +52,27 @@ func (c *cluster) surveyDevices() survey {
 				var err error
 				found[d], err = readDevice(d.path)
 				c.must(err)
+				c.decryptKeys(found[d])
 			}
 		}
 	}
 	return found
+}
+
+// decryptKeys replaces the encrypted object keys in some records.
+func (c *cluster) decryptKeys(records []inspect.Record) {
+	key := namekey.New(c.place.Map().NamesKey())
+	for i, r := range records {
+		if r.NamesKey == 0 {
+			continue
+		}
+		if r.NamesKey != key.ID() {
+			c.must(fmt.Errorf("the cluster map lacks the names key %08x", r.NamesKey))
+		}
+		owner := append(r.Bucket[:], r.Key...)
+		key.XOROwner(r.Stripe, owner)
+		records[i].Key = string(owner[len(r.Bucket):])
+	}
 }
 
 // stripe is a record of a stripe, and the numbers of all its pieces that were found.

@@ -110,6 +110,7 @@ func (r *run) betweenImageAndRestore() {
 
 // restore ends the chosen servers in the way that their image was made, and starts them from it.
 func (r *run) restore() {
+	r.must(r.place.Refresh(r.t.Context())) // the survey of the devices needs its names key
 	if r.restored == 3 && r.running && r.parts.has(metadata) {
 		clustertest.AwaitJournaled(r.t, r.place.Status) // only the journal will have the last writes
 	}
