@@ -30,7 +30,7 @@ const (
 	disksHurriedEvery = 50 * time.Millisecond
 	// disksProblemAfter is how long the disks may be behind before the status says so.
 	disksProblemAfter = 10 * time.Second
-	// firstKeysWait bounds how long the gateway of a new cluster accepts no write.
+	// firstKeysWait bounds how long a starting gateway accepts no write, unless the store is new.
 	firstKeysWait = 20 * time.Second
 	// secretWait bounds how long a new root secret waits for the disks: the old one may have leaked.
 	secretWait = 5 * time.Second
@@ -95,8 +95,8 @@ func (l *Live) reportDisks(r health.GatewayReport) health.GatewayReport {
 // awaitDisks holds back the first writes of a gateway until the disks have its keys and its secret. A new cluster
 // would otherwise write names before it can hide them. One that is being upgraded has done so, and does not wait.
 func (l *Live) awaitDisks(ctx context.Context) error {
-	for !l.disks.awaited.Load() && l.keepsDisks() && l.firstWritesWait() {
-		if ashlar.Sleep(ctx, disksHurriedEvery) != nil {
+	for began := time.Now(); !l.disks.awaited.Load() && l.keepsDisks() && l.firstWritesWait(); {
+		if time.Since(began) > firstKeysWait || ashlar.Sleep(ctx, disksHurriedEvery) != nil {
 			return ashlar.E("keyring: check", "", ashlar.Unavailable, errors.New("the data disks do not have the sealed keys yet"))
 		}
 	}
@@ -109,14 +109,21 @@ func (l *Live) firstWritesWait() bool {
 	m := l.cluster.Maps()
 	if l.disks.awaitFirst.IsZero() {
 		l.disks.awaitFirst = time.Now()
-		if m.Supports(topology.Level7) || m.FeatureLevel() == 0 { // the level of a new cluster takes a moment to rise
+		if !isUpgraded(m) {
 			l.disks.awaitFirst = time.Now().Add(firstKeysWait)
 		}
 	}
 	wait := time.Now().Before(l.disks.awaitFirst) && (!m.HidesNames() || l.disks.handled == Secret{})
-	l.disks.awaited.Store(!wait)
+	if roster := l.view.Load().roster; roster != nil && roster.BeganHidden && m.Supports(topology.Level7) && !m.HidesNames() {
+		wait = true
+	}
+	l.disks.awaited.Store(!wait && m.FeatureLevel() != 0)
 	return wait
 }
+
+// isUpgraded reports whether an older release has, or just had, a part in the cluster. The level of a new
+// cluster takes a moment to rise from 0.
+func isUpgraded(m *topology.Map) bool { return m.FeatureLevel() != 0 && !m.Supports(topology.Level7) }
 
 func (l *Live) keepsDisks() bool {
 	return l.cluster != nil && l.cluster.SetDiskKeys != nil && l.hasKeys()

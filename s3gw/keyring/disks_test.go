@@ -179,6 +179,21 @@ func TestTheFirstWriteWaitsForTheDisks(t *testing.T) {
 	})
 }
 
+func TestANewStoreAcceptsNoWriteWithoutTheDisks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, line(KindS3, "first"), 1)
+		s.edit(func(*topology.Map) { s.stuck = true })
+		g := s.gateways[0]
+		s.start(g)
+		time.Sleep(time.Hour)
+		if err := g.Check(t.Context()); !ashlar.Is(err, ashlar.Unavailable) || g.Report().DiskKeysProblem == "" {
+			t.Fatalf("%v; %+v", err, g.Report())
+		}
+		s.edit(func(*topology.Map) { s.stuck = false })
+		noError(t, g.Check(t.Context()))
+	})
+}
+
 func TestAnUpgradeGetsTheKeysWithoutAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		text := line(KindS3, "first")

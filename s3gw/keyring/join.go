@@ -288,6 +288,7 @@ func (m *member) compare(ctx context.Context, r *Roster, file *Ring, cluster *to
 	r.Format = rosterFormat
 	if isNew && !m.unproven {
 		begin(r, file)
+		r.BeganHidden = m.keepsDisks() && len(m.sample.keys) == 0 && cluster.Generation == 0 && !isUpgraded(cluster)
 	}
 	return nil
 }

@@ -42,6 +42,8 @@ type Roster struct {
 	Generation uint64 `json:"generation,omitempty"`
 	// Sought are the names of keys that a read or a scan has found rows for, and that Accepted does not demand.
 	Sought []Key `json:"sought,omitempty"`
+	// BeganHidden: the store was new under version 7 or later, so it accepts no write until it hides names.
+	BeganHidden bool `json:"began_hidden,omitempty"`
 }
 
 // neverCompared is a Generation that no cluster map has. Zero is that of a cluster without a recovery.

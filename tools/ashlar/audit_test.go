@@ -97,7 +97,7 @@ shard add --total SHARDS | cluster:AddShards OK`
 var (
 	// localCommands change only this server's files and devices, or are services. So do their subcommands.
 	localCommands = []string{"bench", "cert https-ca", "cert init", "cert renew", "cert token", "config", "container", "daemon", "dev", "disk claim", "disk convert", "disk grow", "disk release", "disk replace", "disk smart", "disk test", "disk udev",
-		"gateway", "generate", "inspect", "keyring add", "keyring remove", "placement", "recover serve", "sign-on test", "sim", "version"}
+		"gateway", "generate", "inspect", "keyring add", "keyring export", "keyring recover", "keyring remove", "placement", "recover serve", "sign-on test", "sim", "version"}
 	// stagedCommands need a file, another store, a new server or a disaster. They act only through the routes and calls
 	// that TestEveryRouteIsAudited of s3gw and TestEveryCommandIsAudited of placement walk.
 	stagedCommands = []string{"cert join", "gc release", "import", "provision", "recover", "restore", "setup", "undelete"}

@@ -33,6 +33,7 @@ var meanings = map[string]string{
 	"save": "as JSON to this", "seed": "^seed of", "since": "since this time or age", "size": "size of|length of", "small-max": "largest",
 	"smart-dir": "the results", "start": "^start recording|^create the index", "stop": "drop", "stripe-size": "stripe", "timeout": "^maximum wait", "until": "before this time",
 	"verify": "check every byte|compare", "wait": "^return when", "warmup": "not measured", "zone": "a zone|failure domain",
+	"secret-file": "secret",
 	"all": "^also list", "keep-deleted": "standby.* keeps", "requests": "in each measurement|^measured requests",
 }
 

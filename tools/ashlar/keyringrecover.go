@@ -53,7 +53,7 @@ AWS_SECRET_ACCESS_KEY, and then asks. It is rejected with exit code 3 if the sec
 	addTargetFlags(cmd)
 	cmd.Flags().String("keyring", "", keyringFileUsage)
 	cmd.Flags().StringVar(&source.SecretFile, "secret-file", "", "`file` with the root secret, or with the secret of recovery-secret-file")
-	cmd.Flags().StringSliceVar(&source.Devices, "disk", nil, "`device`, directory or pattern to read; can be repeated (default: the disks of daemon.toml, or all)")
+	cmd.Flags().StringSliceVar(&source.Devices, "devices", nil, "`devices`, directories or patterns to read (default: the disks of daemon.toml, or all)")
 	return cmd
 }
 

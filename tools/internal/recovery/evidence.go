@@ -41,6 +41,9 @@ func (f *Findings) readEvidence(ctx context.Context, ids []ashlar.ShardID, read 
 		if ashlar.Sleep(ctx, listAgainAfter) != nil {
 			return nil, context.Cause(ctx)
 		}
+		if err := f.set.MissingKey(); err != nil { // the next listing would not know of it
+			return nil, err
+		}
 		if f.set, err = f.listAgain(ctx); err != nil {
 			return nil, err
 		}

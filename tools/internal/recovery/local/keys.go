@@ -31,7 +31,7 @@ func (s KeySource) Keyring(ctx context.Context) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case sealed == nil:
-		return nil, recovery.Refusal("no sealed keys were found. Name the cluster's disks with --disk. Disks of version 6 or earlier have none")
+		return nil, recovery.Refusal("no sealed keys were found. Name the cluster's disks with --devices. Disks of version 6 or earlier have none")
 	case !sealed.HasKeyring:
 		return nil, recovery.Refusal("the keyring is kept off the data disks, by keyring-on-disks, a credential or [vault]: use your own copy")
 	}

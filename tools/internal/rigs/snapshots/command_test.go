@@ -56,7 +56,7 @@ func (c *cluster) defaults(s *server, args []string) []string {
 	case is("keyring", "rewrap"):
 		return append(quorum, "--keyring", s.keyring())
 	case is("keyring", "recover"):
-		return []string{"--keyring", s.keyring(), "--disk", c.configuredDevices(s), "--secret-file", s.path("etc", "root.secret")}
+		return []string{"--keyring", s.keyring(), "--devices", c.configuredDevices(s), "--secret-file", s.path("etc", "root.secret")}
 	case is("recover", "quorum"):
 		return append(quorum, "--keyring", s.keyring(), "--config", s.config(placementService), "--devices", c.configuredDevices(s))
 	case is("recover"):
