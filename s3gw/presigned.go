@@ -79,7 +79,9 @@ func (c *call) checkVersion2URL() error {
 	case selectsByQuery[c.route.op]:
 		return needsVersion4("the query parameters of " + c.route.op)
 	case c.route.body == xmlBody && c.r.ContentLength != 0 && !c.auth.Payload.Hashed() && c.header("Content-Md5") == "" && !hasChecksum(c.r.Header, nil):
-		return needsVersion4("the document of " + c.route.op + " without a checksum")
+		// Version 4 is no remedy: its URLs do not sign the body either, and boto3 cannot create them for a document.
+		return s3.E(s3.InvalidRequest, "Signature Version 2 does not sign the document of "+c.route.op+", so whoever has the URL could change that. "+
+			"Presign the document's Content-MD5 too (in boto3, ContentMD5), and send that header.")
 	}
 	return nil
 }

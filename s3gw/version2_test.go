@@ -256,7 +256,11 @@ func TestVersion2URLHasNoUnsignedLimit(t *testing.T) {
 		{method: "PUT", target: "/bucket?policy", body: denial("s3:PutObject", `{"Bool":{"aws:SecureTransport":"true"}}`)},
 		{method: "PUT", target: "/bucket/k?If-None-Match=*", body: "y"},
 	} {
-		if a := g.send(t, g.request(t, version2Forms[1], c)); a.status != 400 || !strings.Contains(a.body, "AWS4-HMAC-SHA256") {
+		remedy := "Content-MD5"
+		if strings.Contains(c.target, "If-None-Match") {
+			remedy = "AWS4-HMAC-SHA256"
+		}
+		if a := g.send(t, g.request(t, version2Forms[1], c)); a.status != 400 || !strings.Contains(a.body, remedy) {
 			t.Errorf("%s: %d %s", c.target, a.status, a.body)
 		}
 	}

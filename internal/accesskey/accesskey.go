@@ -10,7 +10,9 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
+	"strings"
 )
 
 // Key is an access key. Token is that of temporary credentials.
@@ -53,13 +55,40 @@ func (k Key) secretOf(id string) string {
 }
 
 // credentialSetting finds the settings of AWS's shared files that give a profile credentials.
-var credentialSetting = regexp.MustCompile(`(?im)^\s*(aws_access_key_id|credential_process|role_arn|sso_\w+)\s*[=:]`)
+var credentialSetting = regexp.MustCompile(`(?im)^\s*(aws_access_key_id|credential_process|role_arn|sso_\w+)\s*[=:](.*)`)
+
+// sectionHeading finds the name of a profile in these files.
+var sectionHeading = regexp.MustCompile(`^\s*\[\s*(?:profile\s+)?["']?(.*?)["']?\s*\]`)
+
+// hasOtherKey reports whether a profile may have other credentials than the key id.
+func hasOtherKey(getenv func(string) string, profile, id string) bool {
+	for variable, file := range map[string]string{"AWS_SHARED_CREDENTIALS_FILE": "credentials", "AWS_CONFIG_FILE": "config"} {
+		path := cmp.Or(getenv(variable), "~/.aws/"+file)
+		if rest, ok := strings.CutPrefix(path, "~/"); ok {
+			path = filepath.Join(getenv("HOME"), rest)
+		}
+		text, err := os.ReadFile(path)
+		if err != nil && !os.IsNotExist(err) {
+			return true
+		}
+		section := ""
+		for line := range strings.Lines(string(text)) {
+			if m := sectionHeading.FindStringSubmatch(line); m != nil {
+				section = m[1]
+			} else if m := credentialSetting.FindStringSubmatch(line); m != nil && section == profile && strings.TrimSpace(m[2]) != id {
+				return true
+			}
+		}
+	}
+	return false
+}
 
 // unsupported returns a variable with which AWS's tools could use another key than id, or "".
 // hasAWSKey says that AWS_ACCESS_KEY_ID is set, which all of them prefer to files and roles.
 func unsupported(getenv func(string) string, id string, hasAWSKey bool) string {
 	for _, name := range []string{"AWS_PROFILE", "AWS_DEFAULT_PROFILE"} {
-		if getenv(name) != "" {
+		// Beside such a key, a profile often has only settings, such as a region.
+		if profile := getenv(name); profile != "" && (!hasAWSKey || hasOtherKey(getenv, profile, id)) {
 			return name
 		}
 	}

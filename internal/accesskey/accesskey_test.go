@@ -8,7 +8,15 @@ import (
 
 func TestNamed(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for name, text := range map[string]string{"keys": "[default]\naws_access_key_id = ann\n", "region": "[default]\nregion = north\n"} {
+	if err := os.MkdirAll("home/.aws", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{
+		"keys":                  "[default]\naws_access_key_id = ann\n",
+		"region":                "[default]\nregion = north\n",
+		"home/.aws/credentials": "[same]\r\naws_access_key_id = tenant\r\n[other]\naws_access_key_id = ann\n",
+		"home/.aws/config":      "[profile settings]\nregion = north\n[profile role]\nrole_arn = arn\n",
+	} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -34,7 +42,12 @@ func TestNamed(t *testing.T) {
 		{env: tenant + "ASHLAR_SECRET_KEY=r", want: Key{"tenant", "t", ""}},
 		{env: "AWS_PROFILE=p", fails: "AWS_PROFILE"},
 		{env: root + "AWS_PROFILE=p", fails: "AWS_PROFILE"},
-		{env: tenant + "AWS_DEFAULT_PROFILE=p", fails: "AWS_DEFAULT_PROFILE"},
+		{env: tenant + "HOME=home AWS_DEFAULT_PROFILE=other", fails: "AWS_DEFAULT_PROFILE"},
+		{env: tenant + "HOME=home AWS_PROFILE=role", fails: "AWS_PROFILE"},
+		{env: tenant + "AWS_SHARED_CREDENTIALS_FILE=keys AWS_PROFILE=default", fails: "AWS_PROFILE"},
+		{env: tenant + "AWS_CONFIG_FILE=home AWS_PROFILE=unreadable", fails: "AWS_PROFILE"},
+		{env: tenant + "HOME=home AWS_PROFILE=same", want: Key{"tenant", "t", ""}},
+		{env: tenant + "HOME=home AWS_PROFILE=settings", want: Key{"tenant", "t", ""}},
 		{env: "AWS_ACCESS_KEY=ann", fails: "AWS_ACCESS_KEY "},
 		{env: root + "AWS_WEB_IDENTITY_TOKEN_FILE=token", fails: "AWS_WEB_IDENTITY_TOKEN_FILE"},
 		{env: "AWS_SHARED_CREDENTIALS_FILE=keys", fails: "AWS_SHARED_CREDENTIALS_FILE"},

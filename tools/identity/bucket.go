@@ -102,7 +102,7 @@ func (c *Client) CreateBucketKey(ctx context.Context, user string, access Bucket
 		switch {
 		case k.ID == id:
 			existed = true
-			if err := c.prepareLimit(ctx, k, &given); err != nil {
+			if err := c.prepareLimit(ctx, k, held.grantBesides(access.Bucket), &given); err != nil {
 				return nil, err
 			}
 		case k.gains(access.Bucket, lacking):
@@ -129,16 +129,22 @@ func (c *Client) CreateBucketKey(ctx context.Context, user string, access Bucket
 	return key, nil
 }
 
-// prepareLimit has given replace k if k is the same key without a policy. Its status stays.
-func (c *Client) prepareLimit(ctx context.Context, k limitedKey, given *ImportedKey) error {
+// prepareLimit has given replace k if k is the same key without a policy. Its status and origin stay.
+// other is another bucket that the key may have been created for, or "".
+func (c *Client) prepareLimit(ctx context.Context, k limitedKey, other string, given *ImportedKey) error {
 	if k.policy != "" || k.Expires != "" {
 		return nil
 	}
+	if other != "" {
+		return fmt.Errorf("the access key %s exists, and would lose its access to the bucket %s: "+
+			"leave out --bucket to keep the key as it is, or choose another id", k.ID, other)
+	}
 	var found struct {
-		Same bool `xml:"ListAccessKeysResult>SecretMatches"`
+		Same   bool   `xml:"ListAccessKeysResult>SecretMatches"`
+		Origin string `xml:"ListAccessKeysResult>AccessKey>Origin"`
 	}
 	err := c.call(ctx, "ListAccessKeys", params{"UserName", k.User, "AccessKeyId", k.ID, "SecretAccessKey", given.Secret}, &found)
-	given.Replace, given.Inactive = found.Same, k.Status != "Active"
+	given.Replace, given.Inactive, given.Origin = found.Same, k.Status != "Active", found.Origin
 	return err
 }
 

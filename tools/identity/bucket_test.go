@@ -162,3 +162,30 @@ func TestWideKeysAreListedUntilTheyAreLimited(t *testing.T) {
 		t.Errorf("listed %q, and ann's key may %q", got, may)
 	}
 }
+
+// A script for version 6 could give one key two buckets, in two runs. Repeating it must not take one away.
+func TestARepeatedRunKeepsTheKeyOfTwoBuckets(t *testing.T) {
+	c := startWithBuckets(t)
+	key := c.grantAsVersion6(t, "shop", writePhotos, "both")
+	c.grantAsVersion6(t, "shop", BucketAccess{Bucket: "payroll"}, "both")
+	if _, err := c.CreateBucketKey(t.Context(), "shop", writePhotos, key.ID, key.Secret); err == nil || !strings.Contains(err.Error(), "lose its access to the bucket payroll") {
+		t.Errorf("the error is %v", err)
+	}
+	if got := c.with(key).may(t); got != "payroll read role write" {
+		t.Errorf("the key may %q", got)
+	}
+}
+
+func TestLimitingAKeyKeepsItsOrigin(t *testing.T) {
+	c, ctx := startWithBuckets(t), t.Context()
+	must(c.CreateUser(ctx, NewUser{Name: "shop"}))(t)
+	must(c.ImportKey(ctx, "shop", ImportedKey{ID: "managed", Secret: "eight888", Origin: "provision"}))(t)
+	must(c.CreateBucketKey(ctx, "shop", readPhotos, "managed", "eight888"))(t)
+	var found struct {
+		Origin string `xml:"ListAccessKeysResult>AccessKey>Origin"`
+		Policy string `xml:"ListAccessKeysResult>PolicyDocument"`
+	}
+	if err := c.Do(ctx, "ListAccessKeys", &found, "UserName", "shop", "AccessKeyId", "managed"); err != nil || found.Origin != "provision" || found.Policy == "" {
+		t.Errorf("%+v, %v", found, err)
+	}
+}

@@ -15,6 +15,24 @@ type permissions []namedPolicy
 
 type namedPolicy struct{ name, document string }
 
+// granted returns the bucket for which CreateBucketKey of any version wrote the policy, or "".
+func (p namedPolicy) granted() string {
+	if bucket, ok := strings.CutPrefix(p.name, grantPrefix); ok && strings.Contains(p.document, `"`+s3ARN+bucket+`"`) {
+		return bucket
+	}
+	return ""
+}
+
+// grantBesides returns another bucket that the user was granted, or "".
+func (held permissions) grantBesides(bucket string) string {
+	for _, p := range held {
+		if other := p.granted(); other != "" && other != bucket {
+			return other
+		}
+	}
+	return ""
+}
+
 func (c *Client) permissionsOf(ctx context.Context, user string) (permissions, error) {
 	all, err := c.policiesOf(ctx, "User", user)
 	if err != nil {

@@ -51,7 +51,7 @@ func (c *Client) wideKeysOf(ctx context.Context, user string) (wide []WideKey, e
 	var grant BucketAccess
 	var names []string
 	for _, p := range held {
-		if bucket, ok := strings.CutPrefix(p.name, grantPrefix); ok && strings.Contains(p.document, `"`+s3ARN+bucket+`"`) {
+		if bucket := p.granted(); bucket != "" {
 			grant = BucketAccess{bucket, slices.Contains(permissions{p}.lacking(BucketAccess{Bucket: bucket}), "s3:PutObject")}
 			names = append(names, grant.String())
 		} else {
