@@ -77,10 +77,10 @@ func (c *call) foreignOwner(a *access) string {
 	return c.s.accountID(a.Owner)
 }
 
-// beginAudit makes the transaction of a changing request carry its record.
-func (c *call) beginAudit() {
+// beginAudit makes the transaction of a changing request carry its record, unless the log rejects the request.
+func (c *call) beginAudit() (err error) {
 	if c.s.audit == nil || !c.route.changes() {
-		return
+		return nil
 	}
 	r := c.auditRecord(c.route.auditAction())
 	for _, p := range c.query {
@@ -93,7 +93,8 @@ func (c *call) beginAudit() {
 			r.Set(name, strings.Join(values, ","))
 		}
 	}
-	c.change = audit.NewChange(r)
+	c.change, err = c.s.audit.Admit(r)
+	return err
 }
 
 // auditListBytesMax bounds the values of a repeated parameter: the keys of 50 tags fit.
@@ -103,9 +104,9 @@ var auditedHeaders = nameSet(`X-Amz-Acl X-Amz-Grant-Read X-Amz-Grant-Write X-Amz
 	X-Amz-Grant-Full-Control X-Amz-Object-Ownership X-Amz-Bucket-Object-Lock-Enabled`)
 
 // beginQueryAudit is beginAudit for IAM and STS.
-func (c *call) beginQueryAudit(action string, params map[string]string) *audit.Change {
+func (c *call) beginQueryAudit(action string, params map[string]string) (_ *audit.Change, err error) {
 	if c.s.audit == nil {
-		return nil
+		return nil, nil
 	}
 	r := c.auditRecord(action)
 	for name, value := range params {
@@ -117,8 +118,8 @@ func (c *call) beginQueryAudit(action string, params map[string]string) *audit.C
 	if arn := strings.Split(params["RoleArn"], ":"); len(arn) > 4 && arn[4] != r.Account {
 		r.Owner = arn[4]
 	}
-	c.change = audit.NewChange(r)
-	return c.change
+	c.change, err = c.s.audit.Admit(r)
+	return c.change, err
 }
 
 // auditBucket is told of each bucket that the request looks up.

@@ -72,10 +72,16 @@ func (c watchedCalls) Commit(ctx context.Context, opts meta.Options, shard ashla
 }
 
 func auditedTown(t *testing.T, options ...func(*Options)) (*town, *watchedRows) {
+	w, rows := townWithIdleLog(t, store.Options{}, options...)
+	w.runAudit(t)
+	return w, rows
+}
+
+func townWithIdleLog(t *testing.T, ofStore store.Options, options ...func(*Options)) (*town, *watchedRows) {
 	m := &topology.Map{Epoch: 1, Level: topology.Level4, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2), Settings: topology.Settings{BucketShards: 2}}
 	rows, maps := &watchedRows{Store: metatest.NewModel(), t: t}, func() *topology.Map { return m }
 	rows.content = &heap{data: map[ashlar.WriteID][]byte{}}
-	s := store.New(rows, rows.content, maps, store.Options{})
+	s := store.New(rows, rows.content, maps, ofStore)
 	t.Cleanup(s.Close)
 	var users *directory.Directory
 	w := startTown(t, func(o *Options) {
@@ -88,7 +94,6 @@ func auditedTown(t *testing.T, options ...func(*Options)) (*town, *watchedRows) 
 		o.openAudit(s, rows, nil)
 	})
 	w.directory = users
-	w.runAudit(t)
 	return w, rows
 }
 

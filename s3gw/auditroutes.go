@@ -13,6 +13,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
+	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/audit/auditlog"
 	"ashlar/s3gw/internal/events/notifyqueue"
 	"ashlar/s3gw/notify/courier"
@@ -27,9 +28,13 @@ func (o *Options) openAudit(backend *store.Store, rows meta.Store, targets map[s
 	quorum, _ := o.Cluster.(auditlog.Quorum)
 	bucket := auditlog.Bucket{Store: backend, Owner: o.Operator}
 	bucket.Encryption = func() *store.Encryption { return impliedEncryption(o.DefaultEncryption, o.Keys) }
+	operator := ""
+	if d, ok := o.Credentials.(*directory.Directory); ok && d.Static.Account(o.Operator) != nil {
+		operator = d.Static.Account(o.Operator).ID
+	}
 	o.Audit = auditlog.New(auditlog.Config{
 		Queues: backend.Events(), Meta: rows, Quorum: quorum, Gateway: cmp.Or(o.HostID, "ashlar"),
-		Objects: bucket, Marks: bucket,
+		Objects: bucket, Marks: bucket, Operator: operator,
 	})
 	for name, send := range maps.Clone(targets) {
 		targets[notifyqueue.AuditQueue(name)] = o.Audit.Deliver(send)
@@ -150,9 +155,7 @@ func (c *call) makeAuditBucket(name string) error {
 	creation := c.auditRecord("s3:CreateBucket")
 	creation.Bucket = name
 	backend := c.s.backendFor(audit.NewChange(creation), c.origin)
-	err = backend.CreateBucketWith(c.ctx, c.s.operator, name, "", store.BucketOptions{
-		Locked: true, Slots: 1, Encryption: c.s.newBucketEncryption(), Settings: map[string][]byte{auditlog.MarkSetting: []byte(auditlog.MarkValue)},
-	})
+	err = backend.CreateBucketWith(c.ctx, c.s.operator, name, "", auditlog.NewBucket(c.s.newBucketEncryption()))
 	if !errors.Is(err, store.ErrBucketOwned) {
 		return withBucketOrNil(err, bucket)
 	}

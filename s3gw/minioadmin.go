@@ -59,7 +59,9 @@ func (c *call) runAdmin() (err error) {
 	}
 	c.route = &route{op: "Admin" + found.Name}
 	if found.Changes() {
-		c.beginQueryAudit(found.AuditAction(), nil)
+		if _, err = c.beginQueryAudit(found.AuditAction(), nil); err != nil {
+			return err
+		}
 	}
 	r := &minioadmin.Request{Route: found, Query: c.query, Token: c.header("X-Amz-Security-Token"), Verify: c.verifyAdmin, AuthorizeQuota: c.authorizeQuota,
 		Change: c.change, Request: api.Request{Sender: c.who, AccessKey: c.auth.AccessKey, Value: c.requestKey, Hops: c.client.Unverified}}

@@ -532,7 +532,9 @@ func (c *call) dispatch() (err error) {
 		return err
 	}
 	c.originate()
-	c.beginAudit()
+	if err = c.beginAudit(); err != nil {
+		return err
+	}
 	if err = c.authorize(); err != nil {
 		return err
 	}

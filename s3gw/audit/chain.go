@@ -100,6 +100,7 @@ const (
 	ActionLost        = "audit:RecordsLost"
 	ActionInterrupted = "audit:RecordingInterrupted"
 	ActionRecovered   = "audit:MetadataRecovered"
+	ActionBucket      = "audit:BucketCreated"
 )
 
 // Expect names a link, known from elsewhere, that the following lines must contain.

@@ -32,10 +32,24 @@ type Change struct {
 	// started and committed say that the log has a record with the result Started, or OK.
 	started, committed bool
 	ended              bool
+	admitted           bool
+	// bytes is the size of the records that were committed.
+	bytes int
 }
 
 // NewChange returns a change whose Commit writes the record, once.
 func NewChange(r Record) *Change { return &Change{record: r} }
+
+// NewAdmittedChange is NewChange for a request that the log has promised to record.
+func NewAdmittedChange(r Record) *Change { return &Change{record: r, admitted: true} }
+
+// Usage returns the change's record without its result, the bytes that Commit has added to the log, and
+// whether the change was admitted.
+func (c *Change) Usage() (r Record, bytes int, admitted bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.record, c.bytes, c.admitted
+}
 
 // Note adds a detail to the record.
 func (c *Change) Note(name, value string) { c.Amend(func(r *Record) { r.Set(name, value) }) }
@@ -92,15 +106,16 @@ func (c *Change) Commit(ctx context.Context, store meta.Store, shard ashlar.Shar
 		if r.revokes() || len(txn.Puts) == 0 && !waitsForJournal(ctx, store) {
 			store = meta.Bind(store, meta.Options{Removal: true})
 		}
-		with := *txn
-		with.Puts = slices.Concat(txn.Puts, r.Txn().Puts)
-		err := c.mark(&c.committed, store.Commit(ctx, shard, &with))
+		with, record := *txn, r.Txn()
+		with.Puts = slices.Concat(txn.Puts, record.Puts)
+		err := c.mark(&c.committed, record, store.Commit(ctx, shard, &with))
 		txn.Seen = with.Seen
 		return err
 	case !started && len(txn.Conds) > 0 && puts(txn, func(key []byte) bool { return key[0] == row.KindMark }):
 		// Versioning and lifecycle rules take effect partition by partition, before the bucket's row changes.
 		r.Result = Started
-		if err := c.mark(&c.started, store.Commit(ctx, 0, r.Txn())); err != nil {
+		record := r.Txn()
+		if err := c.mark(&c.started, record, store.Commit(ctx, 0, record)); err != nil {
 			return err
 		}
 	}
@@ -108,10 +123,12 @@ func (c *Change) Commit(ctx context.Context, store meta.Store, shard ashlar.Shar
 }
 
 // mark sets done if a commit succeeded, and returns its result.
-func (c *Change) mark(done *bool, err error) error {
+func (c *Change) mark(done *bool, record *meta.Txn, err error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	*done = *done || err == nil
+	if err == nil {
+		*done, c.bytes = true, c.bytes+len(record.Puts[0].Value)
+	}
 	return err
 }
 
@@ -129,6 +146,11 @@ func decisive(key []byte) bool {
 		return key[1] != 'f' && key[1] != 's' && key[1] != 'w'
 	}
 	return false
+}
+
+// MayRevoke reports whether the request can be one that revokes access, by what is known before it is read.
+func (r *Record) MayRevoke() bool {
+	return r.revokes() || slices.Contains([]string{"admin:SetUserStatus", "admin:SetGroupStatus", "admin:UpdateServiceAccount"}, r.Action)
 }
 
 // revokes reports whether the change revokes access, which a full store must allow.

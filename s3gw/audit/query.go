@@ -21,7 +21,8 @@ const (
 
 // Settings say where records go.
 type Settings struct {
-	// Bucket is the audit bucket, whose objects are locked for Days. Without one, records stay in the metadata.
+	// Bucket is the audit bucket, whose objects are locked for Days. Without one, records stay in the
+	// metadata until they are too many, and the log then creates one.
 	Bucket string `json:"bucket,omitempty"`
 	Days   int    `json:"days,omitempty"`
 	// Notify names notification targets.
@@ -49,7 +50,7 @@ const ResumeExport = "check the destination, then put the configuration again or
 type Control struct {
 	// Start is what precedes the next record: older ones have expired or were not asked for.
 	Start *Link `json:"start,omitempty"`
-	// Dropped counts the records that were pushed out of a log without an audit bucket.
+	// Dropped counts the records that version 6 or earlier has pushed out of a log without an audit bucket.
 	Dropped uint64 `json:"dropped,omitempty"`
 	// Anchor is a link in the name of a locked object.
 	Anchor *Link `json:"anchor,omitempty"`

@@ -82,6 +82,8 @@ type BucketOptions struct {
 	// Settings and Encryption it has from the beginning; they can be changed later.
 	Settings   map[string][]byte
 	Encryption *Encryption
+	// AtStandby lets a standby site create it too. Only an audit bucket is that site's own.
+	AtStandby bool
 }
 
 // SlotsMax is the largest number of slots of a bucket.
@@ -137,7 +139,11 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 		state = row.Bucket_LOCKED
 	}
 	fenced := s.catalog.With(s.db.Fence())
-	g, err := s.catalog.Gates.Admit(ctx, metadb.DirectoryShard, &writegate.Write{})
+	write := &writegate.Write{}
+	if opt.AtStandby {
+		write.Writer = writegate.Recovery
+	}
+	g, err := s.catalog.Gates.Admit(ctx, metadb.DirectoryShard, write)
 	if err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ func auditCommand() *cobra.Command {
 The audit log has the sign-ins, and the changes that requests and commands make to identities,
 bucket settings and the cluster map. Each line has the time, the actor, the source address, the
 action, the result and the subject. --json adds policy documents, access keys and hashes.
-Without an audit bucket, only the newest 128 MiB of records are kept: see ashlar audit set.
+Records are kept for at least 90 days, unless you choose another time with ashlar audit set.
 
 The operator's account sees all records; its users need a policy that names ashlar:GetAuditLog.
 Any other account sees its own requests, and those to its buckets and roles.`,

@@ -75,8 +75,8 @@ type Request struct {
 	// Admitted is called when the action was allowed and is about to run.
 	Admitted func()
 	// BeginChange, if set, is called before an action that changes something or issues credentials is
-	// authorized. The action commits the record of the result, unless that is nil.
-	BeginChange func(action string, params map[string]string) *audit.Change
+	// authorized. The action commits the record of the result, unless that is nil. An error rejects it.
+	BeginChange func(action string, params map[string]string) (*audit.Change, error)
 	// Audit is used if BeginChange is nil. The action runs in the context that it returns.
 	Audit func(action string, params map[string]string) context.Context
 
@@ -111,13 +111,14 @@ type query struct {
 	directory *directory.Directory
 }
 
-func (q *query) beginChange() {
+func (q *query) beginChange() (err error) {
 	if q.BeginChange != nil {
-		q.change = q.BeginChange(q.action.need(), q.values)
+		q.change, err = q.BeginChange(q.action.need(), q.values)
 	} else {
 		q.change = q.changeInContext()
 	}
 	q.directory = q.directory.Audited(q.change)
+	return err
 }
 
 // Answer does what a form asks for, if its sender may, and returns the document that
@@ -128,7 +129,9 @@ func (s *Server) Answer(ctx context.Context, r *Request) ([]byte, error) {
 		return nil, err
 	}
 	if r.action.audited() && r.dryRun == nil {
-		q.beginChange()
+		if err := q.beginChange(); err != nil {
+			return nil, err
+		}
 	}
 	if err := q.authorize(); err != nil {
 		return nil, err

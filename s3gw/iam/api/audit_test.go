@@ -80,9 +80,9 @@ func testEveryActionIsAudited(t *testing.T, inContext bool) {
 				return ctx
 			}}
 		if !inContext {
-			r.BeginChange = func(action string, _ map[string]string) *audit.Change {
+			r.BeginChange = func(action string, _ map[string]string) (*audit.Change, error) {
 				audited = true
-				return audit.NewChange(audit.Record{Action: action})
+				return audit.NewChange(audit.Record{Action: action}), nil
 			}
 		}
 		_, err := h.Answer(t.Context(), r)

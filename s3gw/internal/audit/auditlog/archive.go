@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"sync"
 	"time"
 
@@ -28,6 +29,8 @@ const (
 	objectBytesMax = 64 << 20
 	// expiryGrace outlasts clock skew, and the lock of a duplicate that a second gateway stored.
 	expiryGrace = time.Hour
+	// defaultDays is how long the records in the bucket that the log creates are locked.
+	defaultDays = 90
 )
 
 // object is the row of an object with chained records.
@@ -37,14 +40,16 @@ type object struct {
 	IndexRow *indexRow  `json:"index_row,omitempty"`
 }
 
-// archive does one step of moving records to the bucket, or of dropping the oldest.
+// archive does one step of moving records to the bucket, or of dropping those that have expired.
 func (l *Log) archive(ctx context.Context, t *job.Turn, st *state) error {
 	settings, tail, now := st.settings.Value, &st.tail.Value, l.Now()
 	size := st.head.Value.Bytes - tail.Bytes
 	var step func(context.Context, *state) (*meta.Txn, error)
 	switch {
-	case st.head.Value.Last.Seq > tail.Moved && (size > l.KeepBytes ||
-		settings.Bucket != "" && (size >= archiveBytes || now.Sub(tail.MovedAt).Abs() >= archiveEvery)):
+	case settings.Bucket == "" && size > l.KeepBytes:
+		return l.createBucket(ctx, t)
+	case settings.Bucket != "" && st.head.Value.Last.Seq > tail.Moved &&
+		(size >= min(archiveBytes, l.KeepBytes) || now.Sub(tail.MovedAt).Abs() >= archiveEvery):
 		step = l.move
 	case !tail.Expires.IsZero() && now.After(tail.Expires):
 		step = l.expire
@@ -62,13 +67,32 @@ func (l *Log) archive(ctx context.Context, t *job.Turn, st *state) error {
 	return err
 }
 
-// move takes the oldest records out of the metadata: into the bucket or, without one, out of the log.
-func (l *Log) move(ctx context.Context, st *state) (*meta.Txn, error) {
-	tail, txn, limit := &st.tail.Value, &meta.Txn{}, audit.ObjectRecordsMax
-	if st.settings.Value.Bucket == "" {
-		limit = pageRows
+// createBucket gives a log that has outgrown the metadata an audit bucket, unless the operator names one first.
+func (l *Log) createBucket(ctx context.Context, t *job.Turn) error {
+	if mine, err := t.HoldWith(ctx, l.fence.With(meta.Options{Removal: true})); !mine {
+		return job.Skip(err)
 	}
-	rows, err := l.after(ctx, sortRecord, tail.Moved, limit)
+	name, err := l.Objects.Create(ctx)
+	if err != nil {
+		return fmt.Errorf("cannot create an audit bucket, so the records stay in the metadata: %w", err)
+	}
+	record := l.notice(audit.ActionBucket, "days", strconv.Itoa(defaultDays))
+	record.Bucket = name
+	err = l.ChangeSettings(ctx, audit.NewChange(*record), func(s *audit.Settings) error {
+		if s.Bucket != "" {
+			return job.ErrSkipped
+		}
+		s.Bucket, s.Days = name, defaultDays
+		return nil
+	})
+	t.Advanced = err == nil
+	return err
+}
+
+// move takes the oldest records from the metadata to the bucket.
+func (l *Log) move(ctx context.Context, st *state) (*meta.Txn, error) {
+	tail, txn := &st.tail.Value, &meta.Txn{}
+	rows, err := l.after(ctx, sortRecord, tail.Moved, audit.ObjectRecordsMax)
 	if err != nil {
 		return nil, err
 	}
@@ -95,13 +119,6 @@ func (l *Log) move(ctx context.Context, st *state) (*meta.Txn, error) {
 	}
 	txn.Deletes = append(txn.Deletes, indexes...)
 	tail.Moved = o.Last.Seq
-	if st.settings.Value.Bucket == "" {
-		tail.Expired = o.Last
-		l.dropping.Do(func() {
-			l.Log.Warn("the audit log is full and drops its oldest records: to keep them, run `ashlar audit set --bucket NAME --keep-for DURATION`", "until", o.To)
-		})
-		return st.settings.replace(txn, sortSettings), nil // not if a bucket was set meanwhile
-	}
 	o.Key = o.Last.Key()
 	if err := l.store(ctx, st.settings.Value, &o.Batch, lines); err != nil {
 		return nil, err

@@ -32,9 +32,8 @@ import (
 	"fmt"
 	"iter"
 	"sync"
+	"sync/atomic"
 	"time"
-
-	"golang.org/x/time/rate"
 
 	"ashlar"
 	"ashlar/daemon/meta"
@@ -62,6 +61,8 @@ const (
 
 // Objects is the audit bucket.
 type Objects interface {
+	// Create returns the name of the bucket that the log has created for itself. The first call creates it.
+	Create(ctx context.Context) (string, error)
 	// Put stores a locked object, and sets b.Version.
 	Put(ctx context.Context, b *audit.Batch, content []byte) error
 	// Get and LockedUntil fail with kind NotFound if the version is gone.
@@ -97,13 +98,17 @@ type Config struct {
 	// Quorum may be nil.
 	Quorum  Quorum
 	Gateway string
+	// Operator is the id of the operator's account.
+	Operator string
 }
 
 // Log is a gateway's access to the audit log.
 type Log struct {
 	Config
-	// KeepBytes bounds the records in the metadata while there is no audit bucket.
+	// KeepBytes is the size of the records in the metadata at which the log creates an audit bucket.
 	KeepBytes int64
+	// ShareBytes is what one account may record at once.
+	ShareBytes int64
 	// Runner is that of the Queues, with the fence.
 	*job.Runner
 	// fence is zero, except in the result of fenced.
@@ -115,10 +120,12 @@ type Log struct {
 type shared struct {
 	worker    *job.Worker
 	collected time.Time // when the job last asked the quorum
-	dropping  rate.Sometimes
 	// catchingUp: the last turn removed records, and more than KeepBytes are left.
 	catchingUp bool
+	// overflowing: the metadata has twice KeepBytes, so the records do not reach the bucket.
+	overflowing atomic.Bool
 
+	shares   shares
 	backlog  backlog
 	requests requests
 	unmarked unmarked
@@ -126,7 +133,8 @@ type shared struct {
 
 // New returns a Log, which needs Run.
 func New(c Config) *Log {
-	l := &Log{Config: c, KeepBytes: 128 << 20, Runner: c.Runner, shared: &shared{dropping: rate.Sometimes{Interval: time.Hour}}}
+	l := &Log{Config: c, KeepBytes: 128 << 20, ShareBytes: shareBytes, Runner: c.Runner, shared: &shared{}}
+	l.shares.refills = map[holder]time.Time{}
 	l.worker = c.Worker(job.Job{Name: "audit", Turn: l.turn, Shards: 1, Every: pollEvery, Lease: 3 * pollEvery, Yield: true})
 	l.backlog.init()
 	l.requests.init()
@@ -179,6 +187,7 @@ func (l *Log) turn(ctx context.Context, t *job.Turn) error {
 	if err != nil {
 		return job.Skip(err)
 	}
+	l.overflowing.Store(st.head.Value.Bytes-st.tail.Value.Bytes > 2*l.KeepBytes)
 	_ = l.protect(ctx, st.settings.Value.Bucket) // an older gateway may have named it; the next turn tries again
 	if err = l.archive(ctx, t, st); conflict(err) {
 		return nil

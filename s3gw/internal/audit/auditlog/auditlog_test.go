@@ -77,6 +77,13 @@ func (w *world) fault() error {
 	return nil
 }
 
+func (w *world) Create(context.Context) (string, error) {
+	if w.bucketDown.Load() {
+		return "", errDown
+	}
+	return "created", w.fault()
+}
+
 func (w *world) Put(_ context.Context, b *audit.Batch, content []byte) error {
 	if w.bucketDown.Load() {
 		return errDown
@@ -172,7 +179,7 @@ func (w *world) idleLog() (*Log, *link) {
 	s := store.New(k, nil, func() *topology.Map {
 		return &topology.Map{Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 4), Generation: w.generation.Load()}
 	}, store.Options{Log: slog.New(slog.DiscardHandler)})
-	l := New(Config{Queues: s.Events(), Meta: k, Objects: w, Quorum: w, Gateway: "g"})
+	l := New(Config{Queues: s.Events(), Meta: k, Objects: w, Quorum: w, Gateway: "g", Operator: "operator"})
 	l.KeepBytes = 400 << 10
 	w.Cleanup(s.Close)
 	return l, k
@@ -447,22 +454,40 @@ func TestFailuresAreBounded(t *testing.T) {
 	})
 }
 
-func TestOldRecordsLeave(t *testing.T) {
+// inMetadata is the size of the chained records that have not moved to the bucket.
+func (g *gateway) inMetadata() int64 {
+	st, err := g.load(g.w.Context())
+	g.w.must(err)
+	return st.head.Value.Bytes - st.tail.Value.Bytes
+}
+
+func TestAFullLogCreatesABucketAndDropsNothing(t *testing.T) {
 	inWorld(t, func(w *world) {
 		g := w.gateway()
+		g.changes(100)
+		time.Sleep(time.Minute)
+		if s, err := g.Settings(w.Context()); err != nil || s.Bucket != "" {
+			w.Errorf("a small log has the settings %+v: %v", s, err)
+		}
+		g.changes(2000)
+		time.Sleep(2 * time.Minute)
+		if s, err := g.Settings(w.Context()); err != nil || s.Bucket != "created" || s.Days != defaultDays {
+			w.Errorf("a full log has the settings %+v: %v", s, err)
+		}
+		if r := g.intact(); r.First != 1 || r.Records != 2101 || r.Dropped != 0 || g.inMetadata() != 0 {
+			w.Errorf("%d records from %d, %d dropped, %d bytes in the metadata", r.Records, r.First, r.Dropped, g.inMetadata())
+		}
+	})
+}
+
+func TestOldRecordsLeave(t *testing.T) {
+	inWorld(t, func(w *world) {
+		g := w.gateway().withBucket()
 		g.changes(2000)
 		time.Sleep(time.Minute)
-		r := g.intact()
-		if size := int64(len(slices.Concat(r.lines...))); size > g.KeepBytes || size < g.KeepBytes/2 || r.Head.Seq != 2000 {
-			w.Errorf("without a bucket, records %d to %d take %d bytes", r.First, r.Head.Seq, size)
-		}
-		if r.Dropped != r.First-1 {
-			w.Errorf("the log begins at %d, and reports %d dropped records", r.First, r.Dropped)
-		}
-		g.withBucket()
 		w.pacer.Idle(23 * time.Hour)
 		g.changes(2)
-		if first, recent := g.intact().First, g.read(audit.Query{Since: time.Now().Add(-time.Hour)}); first != r.First || len(recent.lines) != 2 {
+		if first, recent := g.intact().First, g.read(audit.Query{Since: time.Now().Add(-time.Hour)}); first != 1 || len(recent.lines) != 2 {
 			w.Errorf("while it is locked, the log begins at %d, and has %d recent records", first, len(recent.lines))
 		}
 		w.pacer.Idle(3 * time.Hour)
@@ -480,8 +505,8 @@ func TestABurstLeavesWithoutPauses(t *testing.T) {
 		g := w.gateway()
 		g.changes(5000)
 		time.Sleep(2 * chainEvery)
-		if size := int64(len(slices.Concat(g.intact().lines...))); size > g.KeepBytes || size < g.KeepBytes/2 {
-			w.Errorf("the records take %d bytes, want nearly %d", size, g.KeepBytes)
+		if size := g.inMetadata(); size > g.KeepBytes {
+			w.Errorf("the records take %d bytes of the metadata, want at most %d", size, g.KeepBytes)
 		}
 	})
 }

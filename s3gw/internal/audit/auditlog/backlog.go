@@ -3,7 +3,6 @@ package auditlog
 import (
 	"context"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -61,19 +60,20 @@ func signal(wake chan struct{}) {
 // It does not fail: users must be able to sign in to a store that is full or unavailable.
 func (l *Log) Finish(ctx context.Context, c *audit.Change, result string) {
 	r, begun := c.End(result)
+	request, committed, admitted := c.Usage()
+	l.charge(&request, purposeOf(&request), committed)
 	if r == nil {
 		l.worker.Wake(0)
 		return
 	}
-	txn, signIn := r.Txn(), r.Action == "console:SignIn" || strings.HasPrefix(r.Action, "sts:")
-	if r.Failed() && !begun {
-		if !l.admitFailure(r, len(txn.Puts[0].Value)) {
-			return
-		}
-		if !signIn || l.backlog.stuck.Load() { // strangers must not occupy a gateway during an outage
-			l.postpone(txn)
-			return
-		}
+	txn, signIn, failure := r.Txn(), isSignIn(r), r.Failed() && !begun
+	size := len(txn.Puts[0].Value)
+	if failure && !l.admitFailure(r, size) || !l.admitRecord(r, size, admitted || begun) {
+		return
+	}
+	if failure && (!signIn || l.backlog.stuck.Load()) { // strangers must not occupy a gateway during an outage
+		l.postpone(txn)
+		return
 	}
 	err := l.write(context.WithoutCancel(ctx), txn)
 	if err == nil {

@@ -3,6 +3,7 @@ package auditlog
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"ashlar"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/internal/objectdata/copybody"
+	"ashlar/s3gw/lifecycle"
 	"ashlar/s3gw/store"
 )
 
@@ -23,7 +25,7 @@ type Bucket struct {
 	Store *store.Store
 	// Owner is the canonical id of the operator's account.
 	Owner string
-	// Encryption, if set, returns that of a batch in a bucket that has no default.
+	// Encryption returns that of a new bucket, and of a batch in a bucket that has no default. Only Create needs it.
 	Encryption func() *store.Encryption
 }
 
@@ -36,6 +38,43 @@ func withOptions[T any](bucket T, options store.CallOptions) T {
 	}
 	k.Store = k.Store.With(options)
 	return any(k).(T)
+}
+
+// createdPrefix begins the name of the bucket that the log creates. The rest is random, so that no tenant can take it first.
+const createdPrefix = "ashlar-audit-"
+
+// Create implements Objects. The bucket's objects are deleted when their locks have ended.
+func (k Bucket) Create(ctx context.Context) (string, error) {
+	name, err := k.created(ctx)
+	if err == nil && name == "" {
+		name = createdPrefix + strings.ToLower(rand.Text()[:12])
+		options := NewBucket(k.Encryption())
+		options.AtStandby = true
+		err = k.Store.CreateBucketWith(ctx, k.Owner, name, "", options)
+	}
+	if err != nil {
+		return "", err
+	}
+	return name, k.Store.SetLifecycle(ctx, name, &lifecycle.Config{Rules: []lifecycle.Rule{
+		{ID: "expire", Enabled: true, Form: lifecycle.Empty, Days: defaultDays, NoncurrentDays: 1},
+		{ID: "delete-markers", Enabled: true, Form: lifecycle.Empty, LoneMarkers: true},
+	}})
+}
+
+// NewBucket returns the options of an audit bucket.
+func NewBucket(encryption *store.Encryption) store.BucketOptions {
+	return store.BucketOptions{Locked: true, Slots: 1, Encryption: encryption, Settings: map[string][]byte{MarkSetting: []byte(MarkValue)}}
+}
+
+// created finds the bucket of an interrupted Create.
+func (k Bucket) created(ctx context.Context) (string, error) {
+	page, _, err := k.Store.ListBuckets(ctx, k.Owner, createdPrefix, "", store.ListMax)
+	for i := range page {
+		if a, err := k.Store.Access(ctx, page[i].Name); err != nil || Marked(&a) {
+			return page[i].Name, err
+		}
+	}
+	return "", err
 }
 
 // Put implements Objects.

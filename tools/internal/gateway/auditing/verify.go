@@ -50,7 +50,7 @@ func (r *Report) Render(w io.Writer) error {
 		t.Line("  Requests\t%d", r.Requests)
 	}
 	if r.Dropped > 0 {
-		t.Line("  Dropped\t%s, because the log is full: name an audit bucket with `ashlar audit set`", ui.Count(int(r.Dropped), "older record"))
+		t.Line("  Dropped\t%s, by version 6 or earlier, because the log was full", ui.Count(int(r.Dropped), "older record"))
 	}
 	if r.Lost+r.Interruptions > 0 {
 		t.Line("  Not recorded\t%s and %s: see `ashlar audit --action 'audit:*'`", ui.Count(int(r.Lost), "record"), ui.Count(int(r.Interruptions), "interruption"))

@@ -4,6 +4,7 @@ package simulation
 // reader are real.
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -24,7 +25,9 @@ import (
 const (
 	// auditKeepBytes is about twenty records.
 	auditKeepBytes = 6 * ashlar.KiB
-	commandAction  = "cluster:Command"
+	// auditDaysDefault is how long the log keeps records if nobody has named a bucket.
+	auditDaysDefault = 90
+	commandAction    = "cluster:Command"
 	// collectMax is small, so that collecting takes several calls.
 	collectMax = 2
 )
@@ -80,6 +83,8 @@ type auditObject struct {
 	audit.Batch
 	content []byte
 }
+
+func (k *auditBucket) Create(context.Context) (string, error) { return "audit", nil }
 
 func (k *auditBucket) Put(ctx context.Context, b *audit.Batch, content []byte) (err error) {
 	if !k.w.delay(ctx, 4*k.w.shape.DiskDelay) {
@@ -236,7 +241,7 @@ func (w *world) readAudit(g *adminGateway) (*auditReading, error) {
 
 // mustKeep reports whether the record of a change cannot be among those up to start, which have left the log.
 func (w *world) mustKeep(c *change, start uint64) bool {
-	return start == 0 || !w.admin.rewound && start <= c.after || time.Since(c.sent) < time.Duration(w.shape.AuditDays)*24*time.Hour
+	return start == 0 || !w.admin.rewound && start <= c.after || time.Since(c.sent) < time.Duration(cmp.Or(w.shape.AuditDays, auditDaysDefault))*24*time.Hour
 }
 
 // checkAudit also requires that a bucket whose creation had no clear outcome exists if and only if it has a record.
