@@ -200,8 +200,8 @@ func TestTenantRootsServiceAccountsEndWithItsKey(t *testing.T) {
 
 	root = credential{key: rotated.AccessKey, secret: rotated.SecretKey} // the remedy
 	w.mc(t, root, "DELETE", "delete-service-account?accessKey=key", "").has(t, 204)
-	w.mcAccount(t, root, "", "key", "").has(t, 200)
-	w.as(t, mcKey("key"), "GET", "/", "").want(t, 200, "")
+	w.mcAccount(t, root, "", "key", `,"secretKey":"a new secret"`).has(t, 200)
+	w.as(t, credential{key: "key", secret: "a new secret"}, "GET", "/", "").want(t, 200, "")
 }
 
 func TestGatewayWarnsOfServiceAccountsThatPredateTheRootSecret(t *testing.T) {

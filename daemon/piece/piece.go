@@ -127,6 +127,9 @@ func (s *Store) enter(op string, disk ashlar.DiskID, epoch ashlar.Epoch, stripe 
 
 // enterRead is enter for a read: a disk that has the piece serves it under any map.
 func (s *Store) enterRead(op string, r wire.PieceRange) (Log, error) {
+	if r.Stripe.IsJournal() && s.maps().Laid() && s.maps().Restore.Importing { // a restore reads the journal that it replaces
+		return s.disk(op, r.Disk)
+	}
 	stale, err := s.stale(op, r.Epoch, r.Stripe)
 	if err != nil {
 		return nil, err

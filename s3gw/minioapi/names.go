@@ -15,7 +15,7 @@ const (
 )
 
 // Origin marks what mc has created, so that an import does not take it for its own.
-const Origin = "mc"
+const Origin = directory.MinIOOrigin
 
 // The lengths of IAM's names: of a user, and of a group or policy.
 const (

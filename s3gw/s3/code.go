@@ -12,6 +12,7 @@ const (
 	AccessControlListNotSupported
 	AccessDenied
 	AccessForbidden
+	AccessKeyRevoked
 	AuthorizationHeaderMalformed
 	AuthorizationQueryParametersError
 	BadDigest
@@ -225,6 +226,7 @@ var codes = [...]codeInfo{
 	UnexpectedContent:               {"UnexpectedContent", 400, "This request does not support content"},
 	UnresolvableGrantByEmailAddress: {"UnresolvableGrantByEmailAddress", 400, "No account has the email address that you gave."},
 	XAmzContentSHA256Mismatch:       {"XAmzContentSHA256Mismatch", 400, "The provided 'x-amz-content-sha256' header does not match what was computed."},
+	AccessKeyRevoked:                {"AccessKeyRevoked", 400, "The request would bring back an access key that was revoked."},
 	DeleteConflict:                  {"DeleteConflict", 409, "The request was rejected because it attempted to delete a resource that has attached subordinate entities."},
 	EntityAlreadyExists:             {"EntityAlreadyExists", 409, "The request was rejected because it attempted to create a resource that already exists."},
 	ExpiredTokenException:           {"ExpiredTokenException", 400, "The web identity token that was passed is expired."},

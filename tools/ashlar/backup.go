@@ -18,6 +18,7 @@ import (
 	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/recovery/backupfile"
+	"ashlar/tools/internal/recovery/local"
 )
 
 func backupCommand() *cobra.Command {
@@ -199,11 +200,13 @@ func restoreCommand() *cobra.Command {
 Start a new placement quorum with empty directories, run this command, and start the daemons
 while it waits. Hosts are recognized by name and disks by label. A quorum that already has a
 host is rejected with exit code 3. If the restore is interrupted, run it again. Previous
-metadata directories are kept.` + backupURLHelp,
+metadata directories are kept. Access keys and certificates that were revoked since the backup
+stay revoked.` + backupURLHelp,
 		Args: exactArgs(1, "a backup"),
 	}
+	keyring := cmd.Flags().String("keyring", "", "the cluster's keyring, which a backup of version 6 needs (default: that of gateway.toml)")
 	return onQuorum(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, args []string) error {
-		err := restore(ctx, cmd, q, args[0], func() error {
+		err := restore(ctx, cmd, q, args[0], *keyring, func() error {
 			_, err := fmt.Fprintln(cmd.ErrOrStderr(), "The quorum has the cluster map. Start the daemons: the restore continues when they have joined.")
 			return err
 		})
@@ -214,11 +217,13 @@ metadata directories are kept.` + backupURLHelp,
 	})
 }
 
-func restore(ctx context.Context, cmd *cobra.Command, q *connect.Quorum, path string, startDaemons func() error) error {
+func restore(ctx context.Context, cmd *cobra.Command, q *connect.Quorum, path, keyring string, startDaemons func() error) error {
 	q.Follow(ctx)
 	bar := progress(cmd)
-	info, err := backup.Restore(ctx, q.Client, q.Hosts.Shards, func() (io.ReadCloser, error) { return backupfile.Open(ctx, path, bar) },
-		func() error { bar.Clear(); return startDaemons() })
+	run := &local.Recovery{KeyringFile: keyring}
+	run.Place, run.Hosts, run.Out = q.Client, q.Hosts, bar
+	run.StartHosts = func() error { bar.Clear(); return startDaemons() }
+	info, err := run.Restore(ctx, func() (io.ReadCloser, error) { return backupfile.Open(ctx, path, bar) })
 	if bar.Clear(); err != nil {
 		return err
 	}

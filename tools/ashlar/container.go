@@ -239,7 +239,7 @@ neither asks nor backs up the present state. If a restore is interrupted, run it
 				return err
 			}
 			defer q.Close()
-			return restore(ctx, cmd, q, path, startDaemons)
+			return restore(ctx, cmd, q, path, "", startDaemons)
 		}
 		steps.Confirm = func(question string) error {
 			if err := say(cmd, "%s\n", question); err != nil || saidYes(cmd) {

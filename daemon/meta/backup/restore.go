@@ -43,6 +43,11 @@ const (
 // Rows get new versions: nobody knows the old ones any more.
 // A shard that has served since an earlier import of this restore is left as it is.
 func Import(ctx context.Context, c Cluster, in io.Reader) (Info, error) {
+	return importAll(ctx, c, in, false)
+}
+
+// importing returns the shards of a cluster that is being restored.
+func (c Cluster) importing() meta.Store {
 	// For us, and nobody else, the cluster is formed.
 	maps := func() *topology.Map {
 		m := c.Maps()
@@ -57,7 +62,11 @@ func Import(ctx context.Context, c Cluster, in io.Reader) (Info, error) {
 	if m := c.Maps(); m != nil {
 		store = wire.BindImport(store, m.Restore.Run)
 	}
-	im := &importer{store: store, restoring: c.Maps(), room: make(chan struct{}, 2*parallelism(c.Maps()))}
+	return store
+}
+
+func importAll(ctx context.Context, c Cluster, in io.Reader, amended bool) (Info, error) {
+	im := &importer{store: c.importing(), restoring: c.Maps(), amended: amended, room: make(chan struct{}, 2*parallelism(c.Maps()))}
 	im.ctx, im.cancel = context.WithCancelCause(ctx)
 	defer im.cancel(nil)
 	counts := map[ashlar.ShardID]uint64{}
@@ -103,6 +112,8 @@ type importer struct {
 	shards map[ashlar.ShardID]*shardImport
 
 	restoring *topology.Map // nil for the import of a single shard
+	// amended says that an Amendment has changed shard 0, after an earlier import was complete.
+	amended bool
 }
 
 type shardImport struct {
@@ -123,8 +134,11 @@ func (im *importer) shard(id ashlar.ShardID) *shardImport {
 }
 
 // served reports whether a shard has rows that are newer than the backup, because the placement quorum
-// has gone back to a time during the restore.
+// has gone back to a time during the restore, or because of an amendment.
 func (im *importer) served(ctx context.Context, shard ashlar.ShardID) (bool, error) {
+	if im.amended && shard == 0 {
+		return true, nil
+	}
 	if im.restoring == nil {
 		return false, nil
 	}
@@ -217,6 +231,20 @@ type Place interface {
 // is done again with the same stream. Kind Denied: the cluster is not empty.
 func Restore(ctx context.Context, place Place, dial func(ashlar.HostID) (wire.Shards, error),
 	open func() (io.ReadCloser, error), adopted func() error) (Info, error) {
+	return RestoreAmended(ctx, place, dial, open, adopted, nil)
+}
+
+// Amendment changes rows of shard 0 after all rows are imported, and before the cluster serves.
+type Amendment interface {
+	// Begun reports whether Apply has changed any row in this run of the restore.
+	Begun(ctx context.Context, rows meta.Store, run ashlar.ID) (bool, error)
+	// Apply is called again if the restore is interrupted.
+	Apply(ctx context.Context, rows meta.Store, run ashlar.ID, backup Info) error
+}
+
+// RestoreAmended is Restore with an amendment, which may be nil.
+func RestoreAmended(ctx context.Context, place Place, dial func(ashlar.HostID) (wire.Shards, error),
+	open func() (io.ReadCloser, error), adopted func() error, amendment Amendment) (Info, error) {
 	info, err := readAll(open, func(r io.Reader) (Info, error) { return Read(r, Visitor{}) })
 	if err != nil {
 		return info, err
@@ -231,8 +259,15 @@ func Restore(ctx context.Context, place Place, dial func(ashlar.HostID) (wire.Sh
 		}
 	}
 	ours := func(m *topology.Map) bool { return m.Laid() && m.Restore.Backup == info.ID }
-	if _, err := place.Wait(ctx, ours); err != nil {
+	m, err := place.Wait(ctx, ours)
+	if err != nil {
 		return info, err
+	}
+	cluster, amended := Cluster{Maps: place.Map, Dial: dial}, false
+	if amendment != nil {
+		if amended, err = amendment.Begun(ctx, cluster.importing(), m.Restore.Run); err != nil {
+			return info, err
+		}
 	}
 	if _, err := readAll(open, func(r io.Reader) (Info, error) {
 		// Before the first row: a later run would take the rows of another backup for its own.
@@ -244,9 +279,14 @@ func Restore(ctx context.Context, place Place, dial func(ashlar.HostID) (wire.Sh
 		if again.info.ID != info.ID {
 			return info, corrupt("the backup was replaced during the restore: run it again with backup %v, or start over with an empty placement quorum", info.ID)
 		}
-		return Import(ctx, Cluster{Maps: place.Map, Dial: dial}, io.MultiReader(&head, r))
+		return importAll(ctx, cluster, io.MultiReader(&head, r), amended)
 	}); err != nil {
 		return info, err
+	}
+	if amendment != nil {
+		if err := amendment.Apply(ctx, cluster.importing(), m.Restore.Run, info); err != nil {
+			return info, err
+		}
 	}
 	return info, atLeader(ctx, func() error { return place.Restored(ctx, info.ID) })
 }

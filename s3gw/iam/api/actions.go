@@ -81,7 +81,7 @@ var userActions = []action{
 	{name: "ImportAccessKey", params: "UserName AccessKeyId! SecretAccessKey Status PolicyDocument Expiration Origin Replace From KeepUntil Restore", on: onSelf, serve: forUser(importAccessKey)},
 	{name: "ListAccessKeys", params: "UserName Marker MaxItems AccessKeyId SecretAccessKey", on: onSelf, serve: forUser(listAccessKeys)},
 	{name: "UpdateAccessKey", params: "UserName AccessKeyId! Status! Origin", on: onSelf, serve: forUser(updateAccessKey)},
-	{name: "DeleteAccessKey", params: "UserName AccessKeyId!", on: onSelf, serve: forUser(deleteAccessKey)},
+	{name: "DeleteAccessKey", params: "UserName AccessKeyId! Moves", on: onSelf, serve: forUser(deleteAccessKey)},
 }
 
 var groupActions = []action{

@@ -186,5 +186,11 @@ func updateAccessKey(q *query, _ *s3.Writer, name string) error {
 }
 
 func deleteAccessKey(q *query, _ *s3.Writer, name string) error {
-	return q.directory.DeleteKey(q.ctx, q.account, name, q.get("AccessKeyId"))
+	switch q.or("Moves", "false") {
+	case "false":
+		return q.directory.DeleteKey(q.ctx, q.account, name, q.get("AccessKeyId"))
+	case "true":
+		return q.directory.DeleteKeyToMove(q.ctx, q.account, name, q.get("AccessKeyId"))
+	}
+	return s3.E(s3.ValidationError, "Moves must be true or false.")
 }

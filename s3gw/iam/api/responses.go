@@ -63,6 +63,9 @@ func writeKey(w *s3.Writer, user, id string, k *directory.AccessKey) {
 	if k.Imported() {
 		w.Text("Origin", cmp.Or(k.Origin, "given"))
 	}
+	if k.IsRevoked() {
+		w.Bool("Revoked", true)
+	}
 }
 
 func writePolicy(w *s3.Writer, element, arn string, p *directory.Policy, attachments int64) {

@@ -151,9 +151,11 @@ func (d *Directory) EditKey(ctx context.Context, a *iam.Account, user, id string
 		if want.Secret == was.Secret && want.Scope == was.Scope && want.Expires.Equal(was.Expires) {
 			stored, err = k, checkLabels(want.Name, want.Description)
 			k.Name, k.Description = want.Name, want.Description
-			d.switchKey(k, !want.Inactive)
+			if want.Inactive != was.Inactive {
+				d.switchKey(k, !want.Inactive)
+			}
 		} else {
-			stored, err = d.replacement(ctx, a, k, want)
+			stored, err = ch.replacement(a, k, want)
 		}
 		if err != nil {
 			return err
@@ -166,7 +168,8 @@ func (d *Directory) EditKey(ctx context.Context, a *iam.Account, user, id string
 	return err
 }
 
-func (d *Directory) replacement(ctx context.Context, a *iam.Account, stored *AccessKey, given ImportedKey) (*AccessKey, error) {
+func (ch *change) replacement(a *iam.Account, stored *AccessKey, given ImportedKey) (*AccessKey, error) {
+	d, ctx := ch.d, ch.ctx
 	if err := d.checkImported(ctx, given); err != nil {
 		return nil, err
 	}
@@ -174,7 +177,11 @@ func (d *Directory) replacement(ctx context.Context, a *iam.Account, stored *Acc
 	if err != nil {
 		return nil, err
 	}
-	k.UserId = stored.UserId
+	k.UserId, given.repeatable = stored.UserId, true
+	if err := ch.succeed(a, stored, k, given); err != nil {
+		return nil, err
+	}
+	k.Revoked = k.Revoked || stored.Active && given.Inactive
 	if k.ActivatedS, k.FormerSecrets, err = d.historyOfReplacement(ctx, stored, given); err != nil {
 		return nil, err
 	}

@@ -37,14 +37,14 @@ func (ch *change) mayBeDeleted(id string) (bool, error) {
 	return ch.read(forgottenKeyRow(id), &DeletedKey{})
 }
 
-// deleteKey deletes an access key of the user or root with this ARN.
+// deleteKey deletes an access key of the user or root with this ARN, and does not remember its secret.
 func (ch *change) deleteKey(a *iam.Account, holder, id string) error {
 	ch.drop(accessKeyRow(id))
 	return ch.put(deletedKeyRow(id), &DeletedKey{Format: format, Account: a.ID, Holder: holder})
 }
 
-// deleteUserKey also removes the key from p, which the caller stores.
-func (ch *change) deleteUserKey(a *iam.Account, p *Principal, id string) error {
+// deleteUserKey also removes the key from p, which the caller stores. A key that moves to another user is not revoked.
+func (ch *change) deleteUserKey(a *iam.Account, p *Principal, id string, moves bool) (err error) {
 	isKey := func(other string) bool { return other == id }
 	p.Keys = slices.DeleteFunc(p.Keys, isKey)
 	k := &AccessKey{}
@@ -57,12 +57,20 @@ func (ch *change) deleteUserKey(a *iam.Account, p *Principal, id string) error {
 	}
 	if len(p.DeletedKeys) > deletedKeysMax {
 		ch.drop(deletedKeyRow(p.DeletedKeys[0]))
+		ch.drop(revokedRow(a, p.DeletedKeys[0]))
 		if err := ch.put(forgottenKeyRow(p.DeletedKeys[0]), &DeletedKey{Format: format}); err != nil {
 			return err
 		}
 		p.DeletedKeys = p.DeletedKeys[1:]
 	}
-	return ch.deleteKey(a, iam.ARN(a, "user", p.Path, p.Name), id)
+	deleted := &DeletedKey{Format: format, Account: a.ID, Holder: iam.ARN(a, "user", p.Path, p.Name), SecretNs: k.secretSince(), Remembered: true}
+	if !moves || k.IsRevoked() {
+		if deleted.Remembered, err = ch.revokeDeleted(a, k, id); err != nil {
+			return err
+		}
+	}
+	ch.drop(accessKeyRow(id))
+	return ch.put(deletedKeyRow(id), deleted)
 }
 
 // rejectMissingKey returns the error for an access key that has no row.

@@ -31,6 +31,8 @@
 //	'i' 'w' 0                 see package keyring
 //	'A' 'k' access-key        DeletedKey     for the audit log; stays after the deletion of the user and account
 //	'A' 'k' ' ' hash(key)     DeletedKey     without a holder: what remains of older generated keys
+//	'A' 'k' "  " A ' ' key    RevokedSecrets keep a program from bringing a key back (revoked.go); A is in hex
+//	'A' 'm'                   the id of the last restore that was given the revocations (restored.go)
 //
 // What is changed together is changed in one mini-transaction that depends on every
 // row that it was decided by. The counters change with what they count, and whatever

@@ -42,6 +42,10 @@ func (d *Directory) CheckImport(ctx context.Context, a *iam.Account, user string
 		return 0, err
 	case version != 0 && !stored.heldBy(a, user) && !stored.heldBy(a, given.From):
 		return 0, errKeyTaken(given.ID)
+	}
+	switch _, err := (&change{d: d, ctx: ctx}).checkRevoked(a, stored, given); { // only reads
+	case err != nil:
+		return 0, err
 	case given.Ordinary:
 		return KeysMax, nil
 	}

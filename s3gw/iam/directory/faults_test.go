@@ -174,7 +174,12 @@ func TestKeysChangeWithEachReadFailing(t *testing.T) {
 		return err
 	})
 	w.expectKey(t, "ann", "first secret")
-	w.sweep(t, "DeleteKey", func(d *Directory) error { return d.DeleteKey(ctx, w.home, "ann", generated) })
+	w.sweep(t, "DeleteKey", func(d *Directory) error {
+		d.keys = nil // a deletion does not need the keyring
+		return d.DeleteKey(ctx, w.home, "ann", generated)
+	})
+	_, err := w.one.ImportKey(ctx, w.home, "ann", ImportedKey{ID: generated, Secret: "12345678", Origin: "provision"})
+	want(t, err, "AccessKeyRevoked") // but then any secret may be the revoked one
 	w.sweep(t, "an id like a generated one", func(d *Directory) error {
 		_, err := d.ImportKey(ctx, w.home, "ann", ImportedKey{ID: newAccessKey(), Secret: "12345678"})
 		return err

@@ -113,6 +113,7 @@ func (d *Directory) RestoreKey(ctx context.Context, a *iam.Account, user string,
 		return nil, err
 	}
 	given.Scope, given.Expires, given.KeepUntil = f.Scope, time.Time{}, time.Time{}
+	given.undoes = true
 	if f.ExpiresS != 0 {
 		given.Expires = time.Unix(f.ExpiresS, 0)
 	}

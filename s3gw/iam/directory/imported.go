@@ -44,7 +44,7 @@ type ImportedKey struct {
 	Expires time.Time
 	// Ordinary applies the limits of CreateKey: KeysMax, and a secret of at least that length.
 	Ordinary bool
-	// Origin is a note of the program that manages the key. It has no effect.
+	// Origin is a note of the program that manages the key. With one, a secret that was revoked is rejected.
 	Origin string
 	// Name and Description are for people.
 	Name, Description string
@@ -54,6 +54,9 @@ type ImportedKey struct {
 	From string
 	// KeepUntil, with Replace, keeps what is overwritten for RestoreKey until that time.
 	KeepUntil time.Time
+
+	// repeatable has the effect of an origin. undoes says that the secret is the one that KeepUntil has kept.
+	repeatable, undoes bool
 }
 
 // ImportKey gives a user an access key with a given id and secret. If the user has exactly
@@ -82,6 +85,9 @@ func (d *Directory) ImportKey(ctx context.Context, a *iam.Account, user string, 
 			if !given.Replace {
 				return s3.E(s3.EntityAlreadyExists, "The user has the access key "+given.ID+" with another secret, policy or expiration. Delete it first.")
 			}
+			if err := ch.succeed(a, stored, k, given); err != nil {
+				return err
+			}
 			if k.ActivatedS, k.FormerSecrets, err = d.historyOfReplacement(ctx, stored, given); err != nil {
 				return err
 			}
@@ -99,6 +105,9 @@ func (d *Directory) ImportKey(ctx context.Context, a *iam.Account, user string, 
 			return s3.E(s3.LimitExceeded, fmt.Sprintf("Cannot exceed quota for AccessKeysPerUser: %d. Importing more needs the permission iam:CreateUser on the user.", KeysMax))
 		case len(p.Keys) >= importedKeysMax:
 			return s3.E(s3.LimitExceeded, fmt.Sprintf("Cannot exceed quota for AccessKeysPerUser: %d", importedKeysMax))
+		}
+		if err := ch.succeed(a, stored, k, given); err != nil {
+			return err
 		}
 		if there {
 			if err := ch.releaseKey(a, given.From, given.ID); err != nil {

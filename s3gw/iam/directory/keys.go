@@ -146,14 +146,22 @@ func (d *Directory) SetKey(ctx context.Context, a *iam.Account, user, id string,
 	return d.SetKeyWithOrigin(ctx, a, user, id, active, "")
 }
 
-// SetKeyWithOrigin also replaces the key's ImportedKey.Origin, unless origin is empty.
+// SetKeyWithOrigin also replaces the key's ImportedKey.Origin, unless origin is empty. With an origin, the caller
+// is the program that manages the key: it can undo its own deactivation, but not that of a person.
 func (d *Directory) SetKeyWithOrigin(ctx context.Context, a *iam.Account, user, id string, active bool, origin string) error {
 	if err := checkOrigin(origin); err != nil {
 		return err
 	}
 	var stored *AccessKey
 	err := d.alterKey(ctx, a, user, id, func(ch *change, _ *Principal, k *AccessKey) error {
+		revoked := k.IsRevoked()
+		if origin != "" && active && revoked {
+			return errDeactivated(id)
+		}
 		d.switchKey(k, active)
+		if origin != "" {
+			k.Revoked = revoked
+		}
 		k.Origin = cmp.Or(origin, k.Origin)
 		stored = k
 		return ch.put(accessKeyRow(id), k)
@@ -171,7 +179,7 @@ func (d *Directory) switchKey(k *AccessKey, active bool) {
 	if !k.Active && active && (k.Deactivations > 0 || k.ActivatedS != 0) { // a key that was imported as inactive has not ended here
 		k.ActivatedS = d.nextSecond()
 	}
-	k.Active = active
+	k.Active, k.Revoked = active, !active
 }
 
 // nextSecond is the time of an activation. Signatures are dated in whole seconds, so one of the
@@ -188,7 +196,14 @@ func (d *Directory) awaitActivation(k *AccessKey) {
 // DeleteKey deletes an access key of a user.
 func (d *Directory) DeleteKey(ctx context.Context, a *iam.Account, user, id string) error {
 	return d.alterKey(ctx, a, user, id, func(ch *change, p *Principal, _ *AccessKey) error {
-		return ch.deleteUserKey(a, p, id)
+		return ch.deleteUserKey(a, p, id, false)
+	})
+}
+
+// DeleteKeyToMove is DeleteKey for a program that is going to import the key for another user.
+func (d *Directory) DeleteKeyToMove(ctx context.Context, a *iam.Account, user, id string) error {
+	return d.alterKey(ctx, a, user, id, func(ch *change, p *Principal, _ *AccessKey) error {
+		return ch.deleteUserKey(a, p, id, true)
 	})
 }
 

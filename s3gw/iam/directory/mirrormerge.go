@@ -106,8 +106,10 @@ func (g *merging) merge() (conflict string, err error) {
 	switch {
 	case g.ours == nil && theirs == nil, g.ours != nil && bytes.Equal(g.ours.Value, theirs):
 		return "", nil
-	case key[0] == row.KindAudit, isSort(key, sortCreations):
-		if g.ours == nil && (g.take || key[0] == row.KindAudit) {
+	case key[0] == row.KindAudit:
+		return "", g.addDeleted(key, g.ours, theirs)
+	case isSort(key, sortCreations):
+		if g.ours == nil && g.take {
 			g.txn.Puts = append(g.txn.Puts, meta.Put{Key: key, Value: theirs})
 		}
 		return "", nil

@@ -195,7 +195,7 @@ func (ch *change) firstUser(a *iam.Account, c Confirmation, all []*Principal) (*
 	}
 	// The issuer's URL has changed. The new issuer does not vouch for the old one's credentials.
 	for _, id := range slices.Clone(p.Keys) {
-		if err := ch.deleteUserKey(a, p, id); err != nil {
+		if err := ch.deleteUserKey(a, p, id, false); err != nil {
 			return nil, err
 		}
 		ch.recordExternal(a, p, "iam:DeleteAccessKey", map[string]string{"AccessKeyId": id, "Reason": "the issuer has changed"})

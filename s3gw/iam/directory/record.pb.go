@@ -636,6 +636,9 @@ type AccessKey struct {
 	Name          string       `protobuf:"bytes,16,opt,name=name,proto3" json:"name,omitempty"`                                                // of a service account of MinIO, for people; older releases keep it likewise
 	Description   string       `protobuf:"bytes,17,opt,name=description,proto3" json:"description,omitempty"`                                  // likewise
 	Root          *RootKey     `protobuf:"bytes,18,opt,name=root,proto3" json:"root,omitempty"`                                                // of a service account of a root; older releases keep it likewise, and ignore it
+	// See revoked.go. Older releases keep these likewise.
+	Revoked       bool  `protobuf:"varint,19,opt,name=revoked,proto3" json:"revoked,omitempty"`                   // if it is inactive: a person has decided that, and not the program that manages it
+	SecretNs      int64 `protobuf:"varint,20,opt,name=secret_ns,json=secretNs,proto3" json:"secret_ns,omitempty"` // when it got this secret; 0: created_ns
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -796,6 +799,20 @@ func (x *AccessKey) GetRoot() *RootKey {
 	return nil
 }
 
+func (x *AccessKey) GetRevoked() bool {
+	if x != nil {
+		return x.Revoked
+	}
+	return false
+}
+
+func (x *AccessKey) GetSecretNs() int64 {
+	if x != nil {
+		return x.SecretNs
+	}
+	return 0
+}
+
 // RootKey is the root key that a service account belongs to. See rootaccounts.go.
 type RootKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -947,8 +964,10 @@ func (x *FormerKey) GetKeptUntilNs() int64 {
 type DeletedKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
-	Account       string                 `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"` // the id as it stands in ARNs
-	Holder        string                 `protobuf:"bytes,3,opt,name=holder,proto3" json:"holder,omitempty"`   // the ARN of the user or root
+	Account       string                 `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`                    // the id as it stands in ARNs; after a restore, the canonical one of a configured account
+	Holder        string                 `protobuf:"bytes,3,opt,name=holder,proto3" json:"holder,omitempty"`                      // the ARN of the user or root
+	SecretNs      int64                  `protobuf:"varint,4,opt,name=secret_ns,json=secretNs,proto3" json:"secret_ns,omitempty"` // that of the AccessKey; 0: an older release has deleted it
+	Remembered    bool                   `protobuf:"varint,5,opt,name=remembered,proto3" json:"remembered,omitempty"`             // RevokedSecrets has its secret, unless that was not revoked
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1004,6 +1023,73 @@ func (x *DeletedKey) GetHolder() string {
 	return ""
 }
 
+func (x *DeletedKey) GetSecretNs() int64 {
+	if x != nil {
+		return x.SecretNs
+	}
+	return 0
+}
+
+func (x *DeletedKey) GetRemembered() bool {
+	if x != nil {
+		return x.Remembered
+	}
+	return false
+}
+
+// RevokedSecrets are those that an access key id had in an account. See revoked.go.
+type RevokedSecrets struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Digests       []uint32               `protobuf:"fixed32,2,rep,packed,name=digests,proto3" json:"digests,omitempty"` // oldest first
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevokedSecrets) Reset() {
+	*x = RevokedSecrets{}
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevokedSecrets) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevokedSecrets) ProtoMessage() {}
+
+func (x *RevokedSecrets) ProtoReflect() protoreflect.Message {
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevokedSecrets.ProtoReflect.Descriptor instead.
+func (*RevokedSecrets) Descriptor() ([]byte, []int) {
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *RevokedSecrets) GetFormat() uint32 {
+	if x != nil {
+		return x.Format
+	}
+	return 0
+}
+
+func (x *RevokedSecrets) GetDigests() []uint32 {
+	if x != nil {
+		return x.Digests
+	}
+	return nil
+}
+
 // ListedGroup says which entry of an LDAP directory last had a distinguished name.
 type ListedGroup struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1015,7 +1101,7 @@ type ListedGroup struct {
 
 func (x *ListedGroup) Reset() {
 	*x = ListedGroup{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[9]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1027,7 +1113,7 @@ func (x *ListedGroup) String() string {
 func (*ListedGroup) ProtoMessage() {}
 
 func (x *ListedGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[9]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1040,7 +1126,7 @@ func (x *ListedGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedGroup.ProtoReflect.Descriptor instead.
 func (*ListedGroup) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{9}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListedGroup) GetFormat() uint32 {
@@ -1068,7 +1154,7 @@ type Sealed struct {
 
 func (x *Sealed) Reset() {
 	*x = Sealed{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[10]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1080,7 +1166,7 @@ func (x *Sealed) String() string {
 func (*Sealed) ProtoMessage() {}
 
 func (x *Sealed) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[10]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1093,7 +1179,7 @@ func (x *Sealed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sealed.ProtoReflect.Descriptor instead.
 func (*Sealed) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{10}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Sealed) GetValue() []byte {
@@ -1124,7 +1210,7 @@ type Provider struct {
 
 func (x *Provider) Reset() {
 	*x = Provider{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[11]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1136,7 +1222,7 @@ func (x *Provider) String() string {
 func (*Provider) ProtoMessage() {}
 
 func (x *Provider) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[11]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1149,7 +1235,7 @@ func (x *Provider) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Provider.ProtoReflect.Descriptor instead.
 func (*Provider) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{11}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Provider) GetFormat() uint32 {
@@ -1199,7 +1285,7 @@ type SessionSecret struct {
 
 func (x *SessionSecret) Reset() {
 	*x = SessionSecret{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[12]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1297,7 @@ func (x *SessionSecret) String() string {
 func (*SessionSecret) ProtoMessage() {}
 
 func (x *SessionSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[12]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1310,7 @@ func (x *SessionSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionSecret.ProtoReflect.Descriptor instead.
 func (*SessionSecret) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{12}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SessionSecret) GetFormat() uint32 {
@@ -1260,7 +1346,7 @@ type FallbackKey struct {
 
 func (x *FallbackKey) Reset() {
 	*x = FallbackKey{}
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[13]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1272,7 +1358,7 @@ func (x *FallbackKey) String() string {
 func (*FallbackKey) ProtoMessage() {}
 
 func (x *FallbackKey) ProtoReflect() protoreflect.Message {
-	mi := &file_s3gw_iam_directory_record_proto_msgTypes[13]
+	mi := &file_s3gw_iam_directory_record_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1285,7 +1371,7 @@ func (x *FallbackKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FallbackKey.ProtoReflect.Descriptor instead.
 func (*FallbackKey) Descriptor() ([]byte, []int) {
-	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{13}
+	return file_s3gw_iam_directory_record_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FallbackKey) GetFormat() uint32 {
@@ -1376,7 +1462,7 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1d\n" +
 	"\n" +
-	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"\xc9\x04\n" +
+	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"\x80\x05\n" +
 	"\tAccessKey\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\fR\aaccount\x12\x12\n" +
@@ -1398,7 +1484,9 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\x06former\x18\x0f \x03(\v2\x1b.ashlar.directory.FormerKeyR\x06former\x12\x12\n" +
 	"\x04name\x18\x10 \x01(\tR\x04name\x12 \n" +
 	"\vdescription\x18\x11 \x01(\tR\vdescription\x12-\n" +
-	"\x04root\x18\x12 \x01(\v2\x19.ashlar.directory.RootKeyR\x04root\"T\n" +
+	"\x04root\x18\x12 \x01(\v2\x19.ashlar.directory.RootKeyR\x04root\x12\x18\n" +
+	"\arevoked\x18\x13 \x01(\bR\arevoked\x12\x1b\n" +
+	"\tsecret_ns\x18\x14 \x01(\x03R\bsecretNs\"T\n" +
 	"\aRootKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1f\n" +
@@ -1410,12 +1498,19 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\x05scope\x18\x03 \x01(\tR\x05scope\x12\x1b\n" +
 	"\texpires_s\x18\x04 \x01(\x03R\bexpiresS\x12\x17\n" +
 	"\auser_id\x18\x05 \x01(\tR\x06userId\x12\"\n" +
-	"\rkept_until_ns\x18\x06 \x01(\x03R\vkeptUntilNs\"V\n" +
+	"\rkept_until_ns\x18\x06 \x01(\x03R\vkeptUntilNs\"\x93\x01\n" +
 	"\n" +
 	"DeletedKey\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\tR\aaccount\x12\x16\n" +
-	"\x06holder\x18\x03 \x01(\tR\x06holder\"5\n" +
+	"\x06holder\x18\x03 \x01(\tR\x06holder\x12\x1b\n" +
+	"\tsecret_ns\x18\x04 \x01(\x03R\bsecretNs\x12\x1e\n" +
+	"\n" +
+	"remembered\x18\x05 \x01(\bR\n" +
+	"remembered\"B\n" +
+	"\x0eRevokedSecrets\x12\x16\n" +
+	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
+	"\adigests\x18\x02 \x03(\aR\adigests\"5\n" +
 	"\vListedGroup\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\".\n" +
@@ -1451,31 +1546,32 @@ func file_s3gw_iam_directory_record_proto_rawDescGZIP() []byte {
 	return file_s3gw_iam_directory_record_proto_rawDescData
 }
 
-var file_s3gw_iam_directory_record_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_s3gw_iam_directory_record_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_s3gw_iam_directory_record_proto_goTypes = []any{
-	(*Principal)(nil),     // 0: ashlar.directory.Principal
-	(*External)(nil),      // 1: ashlar.directory.External
-	(*Document)(nil),      // 2: ashlar.directory.Document
-	(*Policy)(nil),        // 3: ashlar.directory.Policy
-	(*PolicyVersion)(nil), // 4: ashlar.directory.PolicyVersion
-	(*AccessKey)(nil),     // 5: ashlar.directory.AccessKey
-	(*RootKey)(nil),       // 6: ashlar.directory.RootKey
-	(*FormerKey)(nil),     // 7: ashlar.directory.FormerKey
-	(*DeletedKey)(nil),    // 8: ashlar.directory.DeletedKey
-	(*ListedGroup)(nil),   // 9: ashlar.directory.ListedGroup
-	(*Sealed)(nil),        // 10: ashlar.directory.Sealed
-	(*Provider)(nil),      // 11: ashlar.directory.Provider
-	(*SessionSecret)(nil), // 12: ashlar.directory.SessionSecret
-	(*FallbackKey)(nil),   // 13: ashlar.directory.FallbackKey
+	(*Principal)(nil),      // 0: ashlar.directory.Principal
+	(*External)(nil),       // 1: ashlar.directory.External
+	(*Document)(nil),       // 2: ashlar.directory.Document
+	(*Policy)(nil),         // 3: ashlar.directory.Policy
+	(*PolicyVersion)(nil),  // 4: ashlar.directory.PolicyVersion
+	(*AccessKey)(nil),      // 5: ashlar.directory.AccessKey
+	(*RootKey)(nil),        // 6: ashlar.directory.RootKey
+	(*FormerKey)(nil),      // 7: ashlar.directory.FormerKey
+	(*DeletedKey)(nil),     // 8: ashlar.directory.DeletedKey
+	(*RevokedSecrets)(nil), // 9: ashlar.directory.RevokedSecrets
+	(*ListedGroup)(nil),    // 10: ashlar.directory.ListedGroup
+	(*Sealed)(nil),         // 11: ashlar.directory.Sealed
+	(*Provider)(nil),       // 12: ashlar.directory.Provider
+	(*SessionSecret)(nil),  // 13: ashlar.directory.SessionSecret
+	(*FallbackKey)(nil),    // 14: ashlar.directory.FallbackKey
 }
 var file_s3gw_iam_directory_record_proto_depIdxs = []int32{
 	2,  // 0: ashlar.directory.Principal.inline:type_name -> ashlar.directory.Document
 	1,  // 1: ashlar.directory.Principal.external:type_name -> ashlar.directory.External
 	4,  // 2: ashlar.directory.Policy.versions:type_name -> ashlar.directory.PolicyVersion
-	10, // 3: ashlar.directory.AccessKey.secret:type_name -> ashlar.directory.Sealed
+	11, // 3: ashlar.directory.AccessKey.secret:type_name -> ashlar.directory.Sealed
 	7,  // 4: ashlar.directory.AccessKey.former:type_name -> ashlar.directory.FormerKey
 	6,  // 5: ashlar.directory.AccessKey.root:type_name -> ashlar.directory.RootKey
-	10, // 6: ashlar.directory.SessionSecret.secret:type_name -> ashlar.directory.Sealed
+	11, // 6: ashlar.directory.SessionSecret.secret:type_name -> ashlar.directory.Sealed
 	7,  // [7:7] is the sub-list for method output_type
 	7,  // [7:7] is the sub-list for method input_type
 	7,  // [7:7] is the sub-list for extension type_name
@@ -1494,7 +1590,7 @@ func file_s3gw_iam_directory_record_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_s3gw_iam_directory_record_proto_rawDesc), len(file_s3gw_iam_directory_record_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

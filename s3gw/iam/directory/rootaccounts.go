@@ -25,7 +25,7 @@ import (
 
 // errRootReplaced is an unknown key for all callers, and tells a client the cause.
 var errRootReplaced = errors.Join(sigv4.ErrUnknownKey, s3.E(s3.AccessDenied,
-	"This service account belongs to a root key that was replaced. Remove it with `mc admin accesskey rm`, and create it again."))
+	"This service account belongs to a root key that was replaced. Remove it with `mc admin accesskey rm`, and create it with a new secret."))
 
 // isConfigured is false for the root key of a tenant.
 func (r *RootKey) isConfigured() bool { return r.GetCluster() != "" }

@@ -262,7 +262,7 @@ func (r *Running) restore(ctx context.Context, info backup.Info, steps RestoreSt
 		return rejectMovedData(changes)
 	}
 	undo := !steps.WithoutUndo && found.canBackUp()
-	question := fmt.Sprintf("The store goes back to %s, and serves nothing meanwhile. Later objects are no longer listed, and later changes of users and keys are undone.", info.Created.UTC().Format(time.DateTime+" MST"))
+	question := fmt.Sprintf("The store goes back to %s, and serves nothing meanwhile. Later objects are no longer listed, and later changes of users and keys are undone, except that revoked keys stay revoked.", info.Created.UTC().Format(time.DateTime+" MST"))
 	if !undo {
 		question += " The present state is not backed up first."
 	}

@@ -122,12 +122,15 @@ type plan struct {
 	probes bool
 	owned  map[string]bool // the account's buckets
 	steps  []step
+	// revoked has an error for each access key that is left out. The rest of the file still applies.
+	revoked []error
 }
 
 func (p *plan) add(when iamsync.Phase, where *position, change Change, do func() error) {
 	p.steps = append(p.steps, step{when, where, change, do})
 }
 
+// plan returns the steps. If they come with an error, that is about revoked keys, and ends the run after them.
 func (f *File) plan(ctx context.Context, c Cluster, probes bool) ([]step, error) {
 	p := &plan{Cluster: c, file: f, probes: probes}
 	if err := p.buckets(ctx); err != nil {
@@ -137,7 +140,7 @@ func (f *File) plan(ctx context.Context, c Cluster, probes bool) ([]step, error)
 		return nil, err
 	}
 	slices.SortStableFunc(p.steps, func(a, b step) int { return cmp.Compare(a.when, b.when) })
-	return p.steps, nil
+	return p.steps, errors.Join(p.revoked...)
 }
 
 // Diff returns what Apply would change, or the error that would stop it.

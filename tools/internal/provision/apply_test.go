@@ -214,7 +214,7 @@ func TestChangesOnlyWhatIsDeclared(t *testing.T) {
 		{"{buckets: {photos: {}}, users: {ann: {keys: [{id: ann/1}]}, app: {keys: []}, gone: {remove: true}}}", ""},
 		{"users: {ann: {policies: listing}}", `~ user ann: policies ["AmazonS3ReadOnlyAccess","listing"] -> ["listing"]`},
 		{"users: {ann: {keys: [{id: ann/1, secret-env: NEW}]}}", "~ access key ann/1 of ann: secret"},
-		{everything(t), `~ user ann: policies ["listing"] -> ["AmazonS3ReadOnlyAccess","listing"]` + "\n~ access key ann/1 of ann: secret"},
+		{strings.Replace(everything(t), "secret-env: ANN", "secret-env: NEWER", 1), `~ user ann: policies ["listing"] -> ["AmazonS3ReadOnlyAccess","listing"]` + "\n~ access key ann/1 of ann: secret"},
 		{`users: {ann: {path: /, boundary: ""}}`, "~ user ann: path /staff/ -> /\n" + `~ user ann: boundary ["AmazonS3FullAccess"] -> none`},
 		{"users: {ann: {boundary: listing}}", `~ user ann: boundary none -> ["listing"]`},
 		// A run that stops in between must not leave the old policies without their boundary.

@@ -44,6 +44,9 @@ func (p *plan) identities(ctx context.Context) error {
 	if len(planned.Problems) > 0 {
 		return ids.explainProblem(planned.Problems[0])
 	}
+	for _, problem := range planned.Revoked {
+		p.revoked = append(p.revoked, ids.explainProblem(problem))
+	}
 	for _, s := range planned.Steps {
 		if err := ids.checkOwner(s.Change); err != nil {
 			return ids.explainProblem(iamsync.Problem{Subject: s.Subject, Err: err})
@@ -187,7 +190,7 @@ func (ids identities) expiredKey(ctx context.Context, u *iamsync.Entity, id stri
 	if err != nil || timestampOf(has.Expires).past() {
 		return iamsync.Key{ID: id}, err
 	}
-	return iamsync.Key{ID: id, Inactive: new(true)}, nil
+	return iamsync.Key{ID: id, Inactive: new(true), Origin: origin}, nil
 }
 
 // checkOwner rejects a change of what another program has marked. What has no mark may be from a

@@ -98,6 +98,11 @@
 // shard when it appears. A surviving replica stores that point before the cluster map changes, so that
 // an interruption abandons no more. Services of version 4 ignore it, and the findings warn of that.
 //
+// # The restore of a backup (revocations.go)
+//
+// Run.RestoreBackup is `ashlar restore`. Before the restored rows serve, it reads shard 0 and the cluster maps from
+// the journal that they replace, and repeats the revocations of access keys and certificates.
+//
 // # Only the quorum is lost (quorum.go)
 //
 // Run.Quorum gives an empty quorum the newest map of the running daemons, or on request the newest on the disks,

@@ -192,6 +192,10 @@ func (r *Part) planSteps(ctx context.Context) (err error) {
 	for _, problem := range r.steps.Problems {
 		r.reportProblem(problem)
 	}
+	for _, problem := range r.steps.Revoked {
+		r.Totals.Keys--
+		r.report(Changed, keyItem(problem.KeyID), "it was revoked at the destination, and stays so")
+	}
 	for _, s := range r.steps.Steps {
 		if s.ReplacesKey && r.Export != nil {
 			r.report(Note, keyItem(s.KeyID), "it is replaced, because the export has another secret, policy, expiration or user for it")

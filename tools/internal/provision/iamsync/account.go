@@ -81,6 +81,8 @@ type ListedKey struct {
 	Status string
 	// Origin is empty for a generated key.
 	Origin string
+	// Revoked says that a person has deactivated it.
+	Revoked bool
 }
 
 // Active reports whether the key can sign requests.

@@ -33,7 +33,7 @@ func (p *Plan) Check(ctx context.Context) error {
 		}
 		result, err := p.checkStep(ctx, s, released[s.KeyID])
 		switch {
-		case slices.Contains(rejections, CodeOf(err)):
+		case slices.Contains(rejections, CodeOf(err)), CodeOf(err) == "AccessKeyRevoked": // a deactivated key that moves
 			p.problem(s.Subject, err)
 		case err != nil:
 			return err

@@ -3,6 +3,7 @@ package iamsync
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 )
@@ -12,6 +13,8 @@ var (
 	ErrOwnKey   = errors.New("this would revoke or replace the access key of this run: use another key")
 	ErrNoSecret = errors.New("creating or changing it needs its secret")
 )
+
+var errDeactivated = errors.New("it was deactivated by hand: give it a new secret, or activate it with `ashlar key activate`")
 
 // keyPlan plans the steps for one access key.
 type keyPlan struct {
@@ -54,7 +57,8 @@ func (k *keyPlan) plan(ctx context.Context) error {
 		// Nothing is kept if the replacement never happened. Then only the status is to restore.
 		k.add(Issuing, Change{Subject: k.about(""), Action: Update, ReplacesKey: true}, restore, k.statusRequest(inactive, want.Origin))
 	case !k.found:
-		k.store(Change{Subject: k.about(""), Action: Create, ReplacesKey: want.From != ""}, k.over(KeyDetails{}), inactive)
+		_, err := k.store(ctx, Change{Subject: k.about(""), Action: Create, ReplacesKey: want.From != ""}, k.over(KeyDetails{}), inactive)
+		return err
 	case want.Secret == "" && want.Policy == nil && want.Expires == nil:
 		k.status(inactive)
 	default:
@@ -62,7 +66,7 @@ func (k *keyPlan) plan(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		k.update(*has, inactive)
+		return k.update(ctx, *has, inactive)
 	}
 	return nil
 }
@@ -78,7 +82,7 @@ func (k *keyPlan) over(values KeyDetails) KeyDetails {
 	return values
 }
 
-func (k *keyPlan) update(has KeyDetails, inactive bool) {
+func (k *keyPlan) update(ctx context.Context, has KeyDetails, inactive bool) error {
 	want := k.over(has)
 	var differing []string
 	if !has.Expires.Equal(want.Expires) {
@@ -92,19 +96,24 @@ func (k *keyPlan) update(has KeyDetails, inactive bool) {
 	}
 	if differing == nil {
 		k.status(inactive)
-		return
+		return nil
 	}
-	k.store(Change{Subject: k.about(strings.Join(differing, ", ")), Action: Update, ReplacesKey: true}, want, inactive)
+	stored, err := k.store(ctx, Change{Subject: k.about(strings.Join(differing, ", ")), Action: Update, ReplacesKey: true}, want, inactive)
+	k.listed.Revoked = false // with a new secret
 	switch paused := k.wanted.PausedOrigin; {
+	case err != nil, !stored && !inactive: // the key that it has stays as it is
+	case !stored:
+		k.status(true)
 	case paused == "":
 		k.status(inactive)
 	case k.listed.Active():
 		k.add(Revoking, Change{Subject: k.about(FieldDisabled), Action: Update, From: false, To: true}, k.statusRequest(true, paused))
 	}
+	return err
 }
 
-// store creates or replaces the key in one request.
-func (k *keyPlan) store(change Change, values KeyDetails, inactive bool) {
+// store creates or replaces the key in one request. It reports false if the secret is revoked.
+func (k *keyPlan) store(ctx context.Context, change Change, values KeyDetails, inactive bool) (bool, error) {
 	want := k.wanted
 	switch {
 	case want.Secret == "":
@@ -117,22 +126,63 @@ func (k *keyPlan) store(change Change, values KeyDetails, inactive bool) {
 	if change.ReplacesKey {
 		r.parameters = append(r.parameters, "Replace", "true", "From", want.From, "KeepUntil", timeOf(want.KeepUntil))
 	}
-	k.add(Issuing, change, r)
+	step := Step{Issuing, change, []request{r}}
+	if want.Secret != "" && k.account.Marks {
+		switch _, err := k.checkStep(ctx, step, ""); {
+		case CodeOf(err) == "AccessKeyRevoked":
+			k.Revoked = append(k.Revoked, Problem{k.about(""), err})
+			return false, nil
+		case err != nil && !slices.Contains(rejections, CodeOf(err)): // Check or the step reports a rejection
+			return false, err
+		}
+	}
+	k.Steps = append(k.Steps, step)
+	return true, nil
+}
+
+// markMoves keeps the deletion of a key from revoking it, if another user gets it with the same secret.
+func (p *Plan) markMoves(ctx context.Context) error {
+	secrets := map[string]string{}
+	for _, u := range p.state.Users {
+		for _, k := range u.Keys {
+			if !u.Remove && !k.Remove && k.Secret != "" {
+				secrets[k.ID] = k.Secret
+			}
+		}
+	}
+	for _, s := range p.Steps {
+		for i, r := range s.requests {
+			if r.action != "DeleteAccessKey" {
+				continue
+			}
+			id := r.parameters[slices.Index(r.parameters, "AccessKeyId")+1]
+			if secrets[id] == "" {
+				continue
+			}
+			has, err := p.account.ReadKey(ctx, s.Name, id, secrets[id])
+			if err != nil {
+				return err
+			}
+			if has.SecretMatches {
+				s.requests[i].parameters = append(r.parameters, "Moves", "true")
+			}
+		}
+	}
+	return nil
 }
 
 func (k *keyPlan) status(inactive bool) {
-	origin := "" // keeps the one that it has
-	if k.wanted.Remark && k.wanted.Origin != k.listed.Origin {
-		origin = k.wanted.Origin
-	}
+	origin := k.wanted.Origin // it also tells the gateway that no person has decided this
 	wasInactive, phase := !k.listed.Active(), Issuing
 	if inactive {
 		phase = Revoking
 	}
 	switch {
+	case k.listed.Revoked && !inactive:
+		k.Revoked = append(k.Revoked, Problem{k.about(""), errDeactivated})
 	case wasInactive != inactive:
 		k.add(phase, Change{Subject: k.about(FieldDisabled), Action: Update, From: wasInactive, To: inactive}, k.statusRequest(inactive, origin))
-	case origin != "":
+	case k.wanted.Remark && origin != "" && origin != k.listed.Origin:
 		k.add(phase, Change{Subject: k.about(FieldMark), Action: Update, From: k.listed.Origin, To: origin}, k.statusRequest(inactive, origin))
 	}
 }

@@ -16,6 +16,8 @@ type Plan struct {
 	Steps []Step
 	// Problems are what would make steps fail. Check adds those that only the gateway knows.
 	Problems []Problem
+	// Revoked are the wanted access keys that would bring back a revoked one. No step does that.
+	Revoked []Problem
 
 	account    *Account
 	state      State
@@ -45,6 +47,9 @@ func (a *Account) Plan(ctx context.Context, want State) (*Plan, error) {
 		if err := p.principal(ctx, KindUser, &want.Users[i]); err != nil {
 			return nil, err
 		}
+	}
+	if err := p.markMoves(ctx); err != nil {
+		return nil, err
 	}
 	if err := p.checkRemovals(ctx); err != nil {
 		return nil, err

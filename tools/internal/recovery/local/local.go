@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon"
+	"ashlar/daemon/meta/backup"
 	"ashlar/placement/health"
 	"ashlar/s3gw"
 	"ashlar/s3gw/keyring"
@@ -125,6 +127,14 @@ func (r *Recovery) inCluster(ctx context.Context, shards []ashlar.ShardID) (*rec
 		}
 	}
 	return r.run(ctx, shards)
+}
+
+// Restore is RestoreBackup with the keys of this server.
+func (r *Recovery) Restore(ctx context.Context, open func() (io.ReadCloser, error)) (backup.Info, error) {
+	if err := r.ownKeyring(); err != nil && r.KeyringFile != "" { // most restores need none
+		return backup.Info{}, err
+	}
+	return r.RestoreBackup(ctx, open)
 }
 
 // ownKeyring reads the keyring of this server's gateway, unless one was named.

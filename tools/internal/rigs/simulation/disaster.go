@@ -224,11 +224,12 @@ func (w *world) restore(ctx context.Context, stream []byte) error {
 	w.elect()
 	time.Sleep(time.Second)
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(stream)), nil }
-	_, err := backup.Restore(ctx, w.operator, w.operatorsHosts.Shards, open, func() error {
+	run := &recovery.Run{Place: w.operator, Hosts: w.operatorsHosts, Out: io.Discard, StartHosts: func() error {
 		for _, h := range w.hosts {
 			w.start(h)
 		}
 		return nil
-	})
+	}}
+	_, err := run.RestoreBackup(ctx, open)
 	return err
 }

@@ -1,0 +1,246 @@
+package directory
+
+// The restore of a backup undoes later changes, but no revocation. Those are carried over from the state
+// that the restore replaces. Only a row of that state counts, never the lack of one: it may be incomplete,
+// or older than the backup. No secret is opened, so a restore needs no keyring.
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/account"
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/store/row"
+)
+
+// carriedRows are copied in one transaction.
+const carriedRows = 100
+
+func carriedRow() []byte { return row.AuditKey('m', nil) }
+
+// Revocations has those rows of shard 0 that can show a revocation.
+type Revocations map[string][]byte
+
+// See takes the rows and changes of shard 0, oldest first. A nil value deletes the row.
+func (r Revocations) See(key, value []byte) {
+	switch {
+	case !mirrored(key):
+	case value == nil:
+		delete(r, string(key))
+	case key[0] == row.KindAudit, isSort(key, sortKey), isSort(key, sortTenant), isSort(key, byte(User)), isSort(key, byte(Group)):
+		r[string(key)] = bytes.Clone(value)
+	}
+}
+
+// get reports false for a row that is missing or damaged.
+func (r Revocations) get(key []byte, m record) bool {
+	value, there := r[string(key)]
+	return there && decode(&meta.Row{Key: key, Value: value}, m) == nil
+}
+
+// Carried reports whether CarryOver has begun to change the rows of a restore.
+func Carried(ctx context.Context, restored meta.Store, run ashlar.ID) (bool, error) {
+	r, err := New(restored, nil, Options{}).row(ctx, carriedRow())
+	return r != nil && bytes.Equal(r.Value, run[:]), err
+}
+
+// CarryOver repeats the revocations in the restored rows, and describes each to report. It can be repeated.
+func (r Revocations) CarryOver(ctx context.Context, restored meta.Store, run ashlar.ID, report func(string)) error {
+	c := &carrying{New(restored, nil, Options{}).ForRemoval(), r, report}
+	err := c.commit(ctx, func(ch *change) (string, error) {
+		ch.txn.Puts = append(ch.txn.Puts, meta.Put{Key: carriedRow(), Value: run[:]})
+		return "", nil
+	})
+	if err != nil {
+		return err
+	}
+	keys := slices.Sorted(maps.Keys(r))
+	identities, _ := slices.BinarySearch(keys, string(rune(row.KindIdentity)))
+	for some := range slices.Chunk(keys[:identities], carriedRows) {
+		if err := c.copyDeleted(ctx, some); err != nil {
+			return err
+		}
+	}
+	err = c.d.pages(ctx, accessKeyRow(""), nil, func(restored *meta.Row) (bool, error) {
+		k, id := &AccessKey{}, string(restored.Key[2:])
+		if decode(restored, k) != nil || !c.ended(id, k) && !c.narrow(id, k) { // a damaged key works nowhere
+			return true, nil
+		}
+		return true, c.commit(ctx, func(ch *change) (string, error) { return c.key(ch, id) })
+	})
+	for i := identities; i < len(keys) && err == nil; i++ {
+		err = c.status(ctx, []byte(keys[i]))
+	}
+	return err
+}
+
+type carrying struct {
+	d       *Directory
+	present Revocations
+	report  func(string)
+}
+
+// commit reports what fn returns, unless that is empty. It skips damaged rows.
+func (c *carrying) commit(ctx context.Context, fn func(*change) (string, error)) error {
+	var done string
+	err := c.d.changeWith(ctx, unaudited, func(ch *change) (err error) {
+		ch.local = true // the other site of a pair compares all rows after a restore
+		done, err = fn(ch)
+		return err
+	})
+	if err == nil && done != "" {
+		c.report(done)
+	}
+	return unlessCorrupt(err)
+}
+
+func (c *carrying) copyDeleted(ctx context.Context, keys []string) error {
+	return c.commit(ctx, func(ch *change) (string, error) {
+		for _, key := range keys {
+			ours, err := ch.readRow([]byte(key))
+			if err == nil {
+				err = unlessCorrupt(ch.addDeleted([]byte(key), ours, c.present[key]))
+			}
+			if err != nil {
+				return "", err
+			}
+		}
+		return "", nil
+	})
+}
+
+// ended reports whether a restored key was deleted or got another secret.
+func (c *carrying) ended(id string, k *AccessKey) bool {
+	now, deleted := &AccessKey{}, &DeletedKey{}
+	switch live := c.present.get(accessKeyRow(id), now); {
+	case live && now.secretSince() >= k.secretSince():
+		return now.secretSince() > k.secretSince()
+	case c.present.get(deletedKeyRow(id), deleted):
+		return deleted.SecretNs == 0 || deleted.SecretNs >= k.secretSince()
+	}
+	return !k.Imported() && c.present.get(forgottenKeyRow(id), deleted)
+}
+
+// narrow gives a restored key its later deactivations and its earlier expiration. It reports whether that changes it.
+func (c *carrying) narrow(id string, k *AccessKey) (changed bool) {
+	now := &AccessKey{}
+	if !c.present.get(accessKeyRow(id), now) || now.secretSince() != k.secretSince() {
+		return false
+	}
+	if now.Deactivations > k.Deactivations || now.ActivatedS > k.ActivatedS { // so that ended sessions and URLs stay so
+		k.Deactivations, k.ActivatedS, changed = max(k.Deactivations, now.Deactivations), max(k.ActivatedS, now.ActivatedS), true
+	}
+	if k.Active && !now.Active || now.IsRevoked() && !k.IsRevoked() {
+		k.Active, k.Revoked, changed = false, now.Revoked, true
+	}
+	if now.ExpiresS != 0 && (k.ExpiresS == 0 || now.ExpiresS < k.ExpiresS) {
+		k.ExpiresS, changed = now.ExpiresS, true
+	}
+	return changed
+}
+
+func (c *carrying) key(ch *change, id string) (string, error) {
+	k := &AccessKey{}
+	if there, err := ch.read(accessKeyRow(id), k); err != nil || !there {
+		return "", err
+	}
+	if c.ended(id, k) {
+		return c.deleteKey(ch, id, k)
+	}
+	done, wasActive := "", k.Active
+	if c.narrow(id, k); wasActive && !k.Active {
+		done = fmt.Sprintf("%s stays inactive.", describeKey(id, k))
+	}
+	return done, ch.put(accessKeyRow(id), k)
+}
+
+func describeKey(id string, k *AccessKey) string {
+	if k.User == "" {
+		return fmt.Sprintf("The root key %s of account %s", id, account.IDOf(hex.EncodeToString(k.Account)))
+	}
+	return fmt.Sprintf("The access key %s of %s", id, k.User)
+}
+
+func (c *carrying) deleteKey(ch *change, id string, k *AccessKey) (done string, err error) {
+	isKey := func(other string) bool { return other == id }
+	ch.drop(accessKeyRow(id))
+	done = describeKey(id, k) + " stays deleted."
+	if now := new(AccessKey); c.present.get(accessKeyRow(id), now) {
+		done = describeKey(id, k) + " is deleted, because it got another secret after the backup: create it again with that."
+		if err := c.bury(ch, id, k, now.SecretNs != 0); err != nil { // version 6 remembered no secret
+			return "", err
+		}
+	}
+	if k.User != "" {
+		p := &Principal{}
+		if there, err := ch.read(holderRow(k), p); err != nil || !there {
+			return done, err
+		}
+		p.Keys = slices.DeleteFunc(p.Keys, isKey)
+		return done, ch.put(holderRow(k), p)
+	}
+	t, key := &Tenant{}, tenantRow(account.IDOf(hex.EncodeToString(k.Account)))
+	if there, err := ch.read(key, t); err != nil || !there {
+		return done, err
+	}
+	if t.RootKeys = slices.DeleteFunc(t.RootKeys, isKey); len(t.RootKeys) == 0 {
+		done += fmt.Sprintf(" For a new one, run `ashlar account rotate-key %s`.", t.Name)
+	}
+	return done, ch.put(key, t)
+}
+
+// bury records the deletion of a key that the present state has not deleted, unless a later one is recorded.
+func (c *carrying) bury(ch *change, id string, k *AccessKey, remembered bool) error {
+	deleted := &DeletedKey{}
+	if _, err := ch.read(deletedKeyRow(id), deleted); err != nil || deleted.SecretNs >= k.secretSince() {
+		return err
+	}
+	canonical := hex.EncodeToString(k.Account)
+	a := &iam.Account{ID: cmp.Or(account.IDOf(canonical), canonical)} // a restore has no configuration with the ids of others
+	if canonical == iam.RootCanonical() {
+		a.ID = iam.RootID
+	}
+	return ch.put(deletedKeyRow(id), &DeletedKey{Format: format, Account: a.ID, Holder: iam.ARN(a, "user", "/", k.User), SecretNs: k.secretSince(), Remembered: remembered})
+}
+
+// status carries over what a row of the present state has switched off.
+func (c *carrying) status(ctx context.Context, key []byte) error {
+	k, t, p := &AccessKey{}, &Tenant{}, &Principal{}
+	var repeat func(*change) (string, error)
+	switch {
+	case isSort(key, sortKey) && c.present.get(key, k) && k.IsRevoked():
+		repeat = func(ch *change) (string, error) { // or a program would create it again, and active
+			if there, err := ch.read(key, &AccessKey{}); err != nil || there {
+				return "", err
+			}
+			return "", c.bury(ch, string(key[2:]), k, false)
+		}
+	case isSort(key, sortTenant) && c.present.get(key, t) && t.State != Tenant_ACTIVE:
+		repeat = func(ch *change) (string, error) {
+			if there, err := ch.read(key, t); err != nil || !there || t.State != Tenant_ACTIVE {
+				return "", err
+			}
+			t.State = Tenant_SUSPENDED
+			return fmt.Sprintf("The account %s is suspended, because it was suspended or deleted after the backup.", t.Name), ch.put(key, t)
+		}
+	case (isSort(key, byte(User)) || isSort(key, byte(Group))) && c.present.get(key, p) && isDisabled(p):
+		repeat = func(ch *change) (string, error) {
+			if there, err := ch.read(key, p); err != nil || !there || isDisabled(p) {
+				return "", err
+			}
+			at, _ := findInline(p, DisabledPolicy)
+			p.Inline = slices.Insert(p.Inline, at, &Document{Name: DisabledPolicy, Text: DenyAll})
+			return fmt.Sprintf("The %s %s stays disabled.", Sort(key[1]), p.Name), ch.put(key, p)
+		}
+	default:
+		return nil
+	}
+	return c.commit(ctx, repeat)
+}

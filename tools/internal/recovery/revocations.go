@@ -1,0 +1,131 @@
+package recovery
+
+// The restore of a backup must not undo a revocation. The state that it replaces is still in the journal on the
+// data disks, also if every state directory is lost: a new journal begins only when the restore is complete.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/backup"
+	"ashlar/placement/topology"
+	"ashlar/s3gw/iam/directory"
+	"ashlar/tools/internal/recovery/journalread"
+)
+
+// RestoreBackup is backup.Restore, but access keys and certificates that were revoked since the backup stay
+// so. It needs Place, Hosts, StartHosts and Out, and for a backup of version 6 what opens the keys on the data disks.
+func (r *Run) RestoreBackup(ctx context.Context, open func() (io.ReadCloser, error)) (backup.Info, error) {
+	defer r.out().Clear()
+	return backup.RestoreAmended(ctx, r.Place, r.Hosts.Shards, open, r.StartHosts, revocations{r})
+}
+
+// revocations implements backup.Amendment.
+type revocations struct{ *Run }
+
+func (revocations) Begun(ctx context.Context, rows meta.Store, run ashlar.ID) (bool, error) {
+	return directory.Carried(ctx, rows, run)
+}
+
+func (r revocations) Apply(ctx context.Context, rows meta.Store, run ashlar.ID, info backup.Info) error {
+	if err := r.carryOver(ctx, rows, run, info); err != nil {
+		return fmt.Errorf("cannot carry over the revocations since the backup: %w\nRun the command again to continue", err)
+	}
+	return nil
+}
+
+func (r revocations) carryOver(ctx context.Context, rows meta.Store, run ashlar.ID, info backup.Info) error {
+	if err := r.awaitIndexes(ctx); err != nil {
+		return err
+	}
+	if err := r.unlock(ctx, r.Place.Map()); errors.As(err, new(Refusal)) { // only a backup of version 6 lacks the key
+		return errors.New("they are in the encrypted journal, and neither the keyring nor the root secret of this server opens it. " +
+			"Name the cluster's keyring with --keyring; `ashlar keyring recover` gets it from the data disks")
+	} else if err != nil {
+		return err
+	}
+	disks, err := r.running(ctx, r.Place.Map())
+	if err != nil {
+		return err
+	}
+	set := r.newSet()
+	add(set, disks)
+	newest, err := r.revokeCertificates(ctx, set, run, info)
+	if err != nil {
+		return err
+	}
+	present, complete, err := readRevocations(ctx, set)
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(r.failed.check(), set.MissingKey()); err != nil { // either has been taken for damage
+		return err
+	}
+	unread := slices.ContainsFunc(disks, func(d Disk) bool { return len(d.undescribed) > 0 })
+	if _, groups := missing(newest, idsOf(disks)); groups > 0 || unread || !complete {
+		r.say("Warning: the journal on the disks is incomplete, so revocations since the backup may be missing from it. Repeat them.")
+	}
+	return present.CarryOver(ctx, rows, run, func(done string) { r.say("%s", done) })
+}
+
+// revokeCertificates gives the quorum the revocations of all cluster maps in the journal. It returns the newest map.
+func (r revocations) revokeCertificates(ctx context.Context, set *journalread.Set, run ashlar.ID, info backup.Info) (*topology.Map, error) {
+	maps, err := set.Maps(ctx)
+	if err != nil {
+		return nil, err
+	}
+	newest, amended := info.Map, info.Map.Clone()
+	for _, m := range maps {
+		if m.Err != nil || m.Map.Cluster != info.Map.Cluster {
+			continue
+		}
+		if m.Map.Epoch > newest.Epoch && m.Map.Laid() {
+			newest = m.Map
+		}
+		for _, v := range m.Map.Revoked {
+			covers := func(has topology.Revocation) bool {
+				return has.Role == v.Role && has.Name == v.Name && !has.Until.Before(v.Until)
+			}
+			if !slices.ContainsFunc(amended.Revoked, covers) {
+				amended.Revoked = append(amended.Revoked, v)
+				r.say("The %s certificates of %q stay revoked.", v.Role, v.Name)
+			}
+		}
+	}
+	if len(amended.Revoked) == len(info.Map.Revoked) {
+		return newest, nil
+	}
+	return newest, r.Place.Restore(ctx, info.ID, run, info.Created, amended)
+}
+
+// readRevocations reads shard 0. Without a usable checkpoint, it takes the changes that are left.
+func readRevocations(ctx context.Context, set *journalread.Set) (present directory.Revocations, complete bool, err error) {
+	sh, err := set.Shard(ctx, 0)
+	switch {
+	case absent(err):
+		sh = set.Changes(ctx, 0, 0)
+	case err != nil:
+		return nil, false, err
+	default:
+		complete = len(sh.Gaps) == 0
+	}
+	present = directory.Revocations{}
+	err = sh.EachBaseRow(ctx, func(row meta.Row) error {
+		present.See(row.Key, row.Value)
+		return nil
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	err = sh.EachChange(ctx, func(_ int, key, value []byte) error {
+		present.See(key, value)
+		return nil
+	})
+	return present, complete, err
+}

@@ -1,0 +1,97 @@
+//go:build integration
+
+package simulation
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"testing"
+	"time"
+
+	"ashlar/daemon/client"
+	"ashlar/placement/health"
+	"ashlar/placement/topology"
+	"ashlar/placement/wire"
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/sigv4"
+	"ashlar/tools/internal/recovery"
+)
+
+// interrupter cancels a command when that prints a text.
+type interrupter struct {
+	text   string
+	cancel context.CancelFunc
+}
+
+func (i interrupter) Write(p []byte) (int, error) {
+	if bytes.Contains(p, []byte(i.text)) {
+		i.cancel()
+	}
+	return len(p), nil
+}
+
+// The first restore is interrupted between two revocations. The second one finds them only in the rows of the first.
+func TestARestoreBringsNoRevokedKeyBack(t *testing.T) {
+	runHistories(t, threeHosts, func(h *histories) {
+		accounts, err := iam.NewStatic(iam.KeyConfig{}, nil)
+		must(err)
+		users := func() *directory.Directory {
+			return directory.New(client.NewMeta(h.operator.Map, h.operatorsHosts.Shards), accounts, directory.Options{})
+		}
+		tenant := &directory.Tenant{Name: "lab"}
+		_, err = users().CreateTenant(h.ctx, tenant)
+		must(err)
+		a, ids := tenant.Account(), []string{"deleted", "inactive", "kept"}
+		_, err = users().Create(h.ctx, a, directory.User, &directory.Principal{Name: "ann", Path: "/"})
+		must(err)
+		for _, id := range ids {
+			_, err = users().ImportKey(h.ctx, a, "ann", directory.ImportedKey{ID: id, Secret: string(bytes.Repeat([]byte("s"), 40))})
+			must(err)
+		}
+		stream := h.createBackup()
+		_, err = h.operator.Revoke(h.ctx, wire.RoleGateway, "stolen")
+		must(errors.Join(err, users().DeleteKey(h.ctx, a, "ann", "deleted"), users().SetKey(h.ctx, a, "ann", "inactive", false)))
+		until := h.operator.Map().Revoked
+		h.wait(health.JournalLagMax)
+		check := func() {
+			h.wait(health.JournalLagMax)
+			for _, id := range ids {
+				if _, err := users().Lookup(h.ctx, id, ""); id == "kept" && err != nil || id != "kept" && !errors.Is(err, sigv4.ErrUnknownKey) {
+					t.Errorf("the key %s: %v", id, err)
+				}
+			}
+			same := func(a, b topology.Revocation) bool { return a.Name == b.Name && a.Until.Equal(b.Until) }
+			if has := h.operator.Map().Revoked; len(has) != 1 || !slices.EqualFunc(has, until, same) {
+				t.Errorf("the map revokes %v, want %v", has, until)
+			}
+		}
+
+		h.eraseQuorum()
+		h.elect()
+		h.startOperator()
+		time.Sleep(time.Second)
+		open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(stream)), nil }
+		ctx, cancel := context.WithCancel(h.ctx)
+		defer cancel()
+		run := &recovery.Run{Place: h.operator, Hosts: h.operatorsHosts, Out: interrupter{"stays deleted", cancel}, StartHosts: func() error {
+			for _, one := range h.hosts {
+				h.start(one)
+			}
+			return nil
+		}}
+		if _, err := run.RestoreBackup(ctx, open); err == nil || h.operator.Map().Formed() {
+			t.Errorf("the interrupted restore lets the cluster serve: %v", err)
+		}
+		run.StartHosts = func() error { return nil }
+		if _, err := run.RestoreBackup(h.ctx, open); err != nil {
+			t.Error(err)
+		}
+		check()
+		h.restoreFrom(stream)
+		check()
+	})
+}
