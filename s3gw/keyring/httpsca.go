@@ -1,6 +1,7 @@
 package keyring
 
 import (
+	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
@@ -28,6 +29,19 @@ func (r *Ring) HTTPSSecret() ([]byte, error) {
 	if r.httpsCA != nil {
 		return r.httpsCA, nil
 	}
+	return r.httpsSecretOfKey()
+}
+
+// hasOtherCA reports whether the line names another CA than the keys alone would.
+func (r *Ring) hasOtherCA() bool {
+	if r.httpsCA == nil {
+		return false
+	}
+	derived, _ := r.httpsSecretOfKey() // nil without a key
+	return !bytes.Equal(r.httpsCA, derived)
+}
+
+func (r *Ring) httpsSecretOfKey() ([]byte, error) {
 	i := slices.IndexFunc(r.keys, func(k Key) bool { return k.Kind == KindS3 })
 	if i < 0 {
 		return nil, errors.New("the keyring has neither an https-ca line nor an sse-s3 key: run `ashlar keyring add`")

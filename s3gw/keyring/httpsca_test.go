@@ -33,3 +33,19 @@ func TestHTTPSSecretOutlivesTheFirstKey(t *testing.T) {
 		}
 	}
 }
+
+func TestKeyringsWithDifferentCAsDiffer(t *testing.T) {
+	key := "sse-s3 a " + strings.Repeat("A", 43) + "=\n"
+	same, _ := WithHTTPSSecret([]byte(key))
+	digests := map[string]bool{}
+	for i, text := range []string{string(same), key, "https-ca " + strings.Repeat("B", 42) + "A=\n" + key, "https-ca " + strings.Repeat("C", 42) + "A=\n" + key} {
+		r, err := Parse([]byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		digests[r.digest()] = true
+		if len(digests) != max(i, 1) {
+			t.Errorf("%d digests after %q", len(digests), text)
+		}
+	}
+}

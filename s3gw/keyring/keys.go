@@ -71,11 +71,14 @@ func (r *Ring) Selected(mode store.EncryptionMode, name string) Key {
 	return identify(KindS3, used, secret)
 }
 
-// digest is the same for files that have the same keys and select the same ones.
+// digest is the same for files that have the same keys, select the same ones, and have the same CA for HTTPS.
 func (r *Ring) digest() string {
 	var lines []string
 	for _, k := range r.keys {
 		lines = append(lines, k.String()+" "+k.Digest)
+	}
+	if r.hasOtherCA() { // so gateways do not differ while they get the line one at a time
+		lines = append(lines, fmt.Sprintf("%s %x", kindHTTPSCA, r.httpsCA))
 	}
 	slices.Sort(lines)
 	sum := sha256.Sum256(fmt.Appendln(nil, lines, r.Selected(store.SSES3, ""), r.Selected(store.SSEKMS, "")))

@@ -229,6 +229,9 @@ func (l *Live) publishLocked() {
 	file := l.mu.file
 	v := &view{ring: file, comparison: l.mu.comparison, replaced: make(chan struct{}),
 		report: health.GatewayReport{Keyring: file.digest(), KeyNames: cmp.Or(names(file.keys), "no keys"), Problem: l.mu.problem, Waiting: l.mu.waiting}}
+	if file.hasOtherCA() {
+		v.report.KeyNames += ", " + kindHTTPSCA
+	}
 	if v.roster != nil {
 		v.ring = file.limitedTo(v.roster)
 	}
