@@ -21,6 +21,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"sync/atomic"
 )
 
@@ -47,7 +48,14 @@ func (k Key) Derive(purpose string) []byte {
 	return derived
 }
 
-func (k Key) id() string { return hex.EncodeToString(k.Derive("sealed file key id")[:4]) }
+// Seals reports whether the bytes of a file are sealed with this key.
+func (k Key) Seals(stored []byte) bool {
+	block, _ := pem.Decode(stored)
+	return IsSealed(stored) && block != nil && block.Headers["Key-Id"] == k.ID()
+}
+
+// ID tells keys apart, and is no secret.
+func (k Key) ID() string { return hex.EncodeToString(k.Derive("sealed file key id")[:4]) }
 
 func (k Key) cipher() cipher.AEAD {
 	block, _ := aes.NewCipher(k.Derive("sealed file")) // the length is right
@@ -56,7 +64,7 @@ func (k Key) cipher() cipher.AEAD {
 }
 
 func (k Key) seal(content []byte) []byte {
-	headers := map[string]string{"Version": version, "Key-From": k.From, "Key-Id": k.id()}
+	headers := map[string]string{"Version": version, "Key-From": k.From, "Key-Id": k.ID()}
 	return pem.EncodeToMemory(&pem.Block{Type: blockType, Headers: headers, Bytes: k.cipher().Seal(nil, nil, content, nil)})
 }
 
@@ -66,6 +74,8 @@ type Keys struct {
 	Current *Key
 	// All open files.
 	All []Key
+	// Dir is the directory in which Current also seals the files that a command creates.
+	Dir string
 }
 
 // KeyError is the error for a sealed file whose key was not supplied.
@@ -86,7 +96,7 @@ var (
 // Use makes this process the container's server, which decides how files are stored.
 func Use(keys Keys) error {
 	own.Store(&keys)
-	text, _ := json.Marshal(keys.All) // only strings and bytes
+	text, _ := json.Marshal(keys) // only strings and bytes
 	return Hold(keysName, text)
 }
 
@@ -97,9 +107,9 @@ func FallBackOn(keys func() []Key) { fallback.Store(&keys) }
 var lastUsed atomic.Pointer[Key]
 
 func findKey(id string) (Key, bool) {
-	for _, source := range []func() []Key{serverKeys, commandKeys} {
+	for _, source := range []func() []Key{func() []Key { return serverKeys().All }, commandKeys} {
 		for _, k := range source() {
-			if k.id() == id {
+			if k.ID() == id {
 				lastUsed.Store(&k)
 				return k, true
 			}
@@ -108,15 +118,15 @@ func findKey(id string) (Key, bool) {
 	return Key{}, false
 }
 
-func serverKeys() (all []Key) {
+func serverKeys() (keys Keys) {
 	if keys := own.Load(); keys != nil {
-		return keys.All
+		return *keys
 	}
 	if path, err := Path(keysName); err == nil {
 		text, _ := os.ReadFile(path) // the server may have ended
-		_ = json.Unmarshal(text, &all)
+		_ = json.Unmarshal(text, &keys)
 	}
-	return all
+	return keys
 }
 
 func commandKeys() (all []Key) {
@@ -135,12 +145,13 @@ func commandKeys() (all []Key) {
 // IsSealed reports whether the bytes of a file are sealed, even if they are damaged.
 func IsSealed(stored []byte) bool { return bytes.HasPrefix(stored, []byte("-----BEGIN "+blockType)) }
 
-var errDamaged = errors.New("this sealed file is damaged or was edited: restore it from a copy")
+// ErrDamaged is the error for a sealed file that its key does not open.
+var ErrDamaged = errors.New("this sealed file is damaged or was edited: restore it from a copy")
 
 func parse(stored []byte) (*pem.Block, Key, error) {
 	block, rest := pem.Decode(stored)
 	if block == nil || len(bytes.TrimSpace(rest)) > 0 {
-		return nil, Key{}, errDamaged
+		return nil, Key{}, ErrDamaged
 	}
 	if block.Headers["Version"] != version {
 		return nil, Key{}, errors.New("a newer release has sealed this file: run that release")
@@ -163,7 +174,7 @@ func Open(stored []byte) ([]byte, error) {
 	}
 	content, err := k.cipher().Open(nil, nil, block.Bytes, nil)
 	if err != nil {
-		return nil, errDamaged
+		return nil, ErrDamaged
 	}
 	return content, nil
 }
@@ -182,7 +193,7 @@ func ReadFile(path string) ([]byte, error) {
 }
 
 // Seal returns the bytes to write to a file that has secret content. The server uses its current key. A
-// command keeps the key of the file that it replaces, so what it writes elsewhere stays readable.
+// command keeps the key of the file that it replaces, and what it writes outside Keys.Dir stays readable.
 func Seal(path string, content []byte) ([]byte, error) {
 	if keys := own.Load(); keys != nil {
 		if keys.Current == nil {
@@ -192,6 +203,9 @@ func Seal(path string, content []byte) ([]byte, error) {
 	}
 	old, _ := os.ReadFile(path) // the write reports any fault
 	if !IsSealed(old) {
+		if keys := serverKeys(); keys.Current != nil && sameFile(keys.Dir, filepath.Dir(path)) {
+			return keys.Current.seal(content), nil
+		}
 		return content, nil
 	}
 	_, k, err := parse(old)
@@ -201,6 +215,12 @@ func Seal(path string, content []byte) ([]byte, error) {
 	return k.seal(content), nil
 }
 
+func sameFile(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
+}
+
 // IsCurrent reports whether the bytes of a file are in the form that the server would write now.
 func IsCurrent(stored []byte) bool {
 	keys := own.Load()
@@ -208,7 +228,7 @@ func IsCurrent(stored []byte) bool {
 		return !IsSealed(stored)
 	}
 	block, _ := pem.Decode(stored)
-	return IsSealed(stored) && block != nil && block.Headers["Key-Id"] == keys.Current.id() && block.Headers["Key-From"] == keys.Current.From
+	return IsSealed(stored) && block != nil && block.Headers["Key-Id"] == keys.Current.ID() && block.Headers["Key-From"] == keys.Current.From
 }
 
 // PlainPath returns a path with the content of a file, for a library that reads it itself. If the file

@@ -46,7 +46,7 @@ func TestOnlyItsKeyOpensAFile(t *testing.T) {
 	flipped := bytes.Clone(stored)
 	flipped[bytes.Index(stored, []byte("\n\n"))+5] ^= 1
 	for _, damaged := range [][]byte{flipped, stored[:len(stored)/2], append(bytes.Clone(stored), "sse-s3 new KEY\n"...)} {
-		if _, err := Open(damaged); !errors.Is(err, errDamaged) {
+		if _, err := Open(damaged); !errors.Is(err, ErrDamaged) {
 			t.Errorf("%s: %v", damaged, err)
 		}
 	}
@@ -68,15 +68,16 @@ func TestCommandGetsSecretsFromTheServer(t *testing.T) {
 		content, _ := ReadFile(file)
 		replaced, _ := Seal(file, content)
 		elsewhere, _ := Seal(file+".new", content)
-		fmt.Println(string(secret), string(content), IsSealed(replaced), IsSealed(elsewhere))
+		created, _ := Seal(filepath.Join(filepath.Dir(file), "config", "new"), content)
+		fmt.Println(string(secret), string(content), IsSealed(replaced), IsSealed(elsewhere), first.Seals(created))
 		return
 	}
 	if _, err := Path(name + "-2"); !errors.Is(err, fs.ErrPermission) {
 		t.Errorf("a secret that nobody holds: %v", err)
 	}
-	use(t, &first, first)
 	file := filepath.Join(t.TempDir(), "sealed")
-	if err := errors.Join(Hold(name, []byte("replaced")), Hold(name, []byte("held")), os.WriteFile(file, []byte(version1), 0o600)); err != nil {
+	keys := Keys{Current: &first, All: []Key{first}, Dir: filepath.Join(filepath.Dir(file), "config")}
+	if err := errors.Join(os.Mkdir(keys.Dir, 0o700), Use(keys), Hold(name, []byte("replaced")), Hold(name, []byte("held")), os.WriteFile(file, []byte(version1), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	if content, err := os.ReadFile(PlainPath(file)); string(content) != "secret" {
@@ -84,7 +85,7 @@ func TestCommandGetsSecretsFromTheServer(t *testing.T) {
 	}
 	command := exec.Command(os.Args[0], "-test.run="+t.Name())
 	command.Env = []string{variable + "=" + file}
-	if out, err := command.Output(); err != nil || !strings.HasPrefix(string(out), "held secret true false\n") {
+	if out, err := command.Output(); err != nil || !strings.HasPrefix(string(out), "held secret true false true\n") {
 		t.Errorf("%s, %v", out, err)
 	}
 }

@@ -16,7 +16,6 @@ import (
 	"ashlar/s3gw"
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/textfile"
-	"ashlar/s3gw/transit"
 	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/encryption/keyfile"
@@ -47,23 +46,22 @@ func keyringQuestion(cmd *cobra.Command, run func(*cobra.Command) error) *cobra.
 
 const keyringFileUsage = "the keyring `file`; by default that of the dev cluster, or keyring-file of " + connect.GatewayFile
 
-// locateKeyring returns the keyring's path, and the Vault of this server's gateway if it has one.
-func locateKeyring(cmd *cobra.Command) (string, *transit.Config, error) {
+// locateKeyring returns the keyring's path, and the configuration of this server's gateway if it has one.
+func locateKeyring(cmd *cobra.Command) (_ string, cfg s3gw.Config, _ error) {
 	file, target := flagValue(cmd, "keyring"), targetOf(cmd)
 	if target.Dir != "" && len(target.Members) == 0 {
-		return cmp.Or(file, filepath.Join(target.Dir, "etc", "keyring")), nil, nil
+		return cmp.Or(file, filepath.Join(target.Dir, "etc", "keyring")), cfg, nil
 	}
-	var cfg s3gw.Config
 	if _, err := os.Stat(connect.GatewayFile); !errors.Is(err, fs.ErrNotExist) {
 		if cfg, err = loadConfig[s3gw.Config](connect.GatewayFile); err != nil {
-			return "", nil, err
+			return "", cfg, err
 		}
 	}
 	path := cmp.Or(file, cfg.KeyringFile)
 	if path == "" || strings.HasPrefix(path, "credential:") {
-		return "", nil, exit.Errorf(exit.Usage, "this server has no readable keyring-file: pass --keyring")
+		return "", cfg, exit.Errorf(exit.Usage, "this server has no readable keyring-file: pass --keyring")
 	}
-	return path, cfg.Vault, nil
+	return path, cfg, nil
 }
 
 // askKeyring has no time limit, except in a dev cluster, whose own process does the work.
@@ -124,14 +122,14 @@ the rewrap seals with, the rewrap stops with exit code 3.`,
 			}
 			req.KMS[old] = name
 		}
-		path, vault, err := locateKeyring(cmd)
+		path, gateway, err := locateKeyring(cmd)
 		if err != nil {
 			return err
 		}
 		if req.Keyring, err = textfile.Read(path); err == nil && len(req.Keyring) == 0 {
 			err = fmt.Errorf("%s is empty", path)
 		}
-		req.Vault = vault
+		req.Vault = gateway.Vault
 		if err != nil {
 			return err
 		}
@@ -253,11 +251,11 @@ command is rejected with exit code 3. Backups may still need the key: keep a cop
 			if kms {
 				key.Kind = keyring.KindKMS
 			}
-			path, _, err := locateKeyring(cmd)
+			path, gateway, err := locateKeyring(cmd)
 			if err != nil {
 				return err
 			}
-			since, err := keyfile.Remove(path, key, func() (*operate.KeyringReport, error) { return askKeyring(cmd, operate.KeyringRequest{}) })
+			since, err := keyfile.Remove(path, key, gateway.TLSOwnCA, func() (*operate.KeyringReport, error) { return askKeyring(cmd, operate.KeyringRequest{}) })
 			if err != nil {
 				return err
 			}

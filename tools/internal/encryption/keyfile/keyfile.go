@@ -8,6 +8,7 @@ package keyfile
 import (
 	"bytes"
 	"cmp"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -85,6 +86,9 @@ func Create(path string, text []byte) error {
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		return cmp.Or(err, fs.ErrExist)
 	}
+	if text, err = secrets.Seal(path, text); err != nil {
+		return err
+	}
 	mode, gid := fs.FileMode(0o600), -1
 	if gateway, err := fileaccess.Lookup("ashlar-gateway"); err == nil && os.Geteuid() == 0 {
 		mode = 0o640
@@ -99,12 +103,19 @@ func Create(path string, text []byte) error {
 }
 
 // Remove removes a key from the file if survey finds it unused, and returns since when it is.
-// The file stays locked meanwhile.
-func Remove(path string, key keyring.Key, survey func() (*operate.KeyringReport, error)) (since time.Time, err error) {
+// The file stays locked meanwhile. With keepCA, the CA for HTTPS outlives the key from which it follows.
+func Remove(path string, key keyring.Key, keepCA bool, survey func() (*operate.KeyringReport, error)) (since time.Time, err error) {
 	err = Edit(path, func(text []byte) ([]byte, error) {
+		if lasting, err := keyring.WithHTTPSSecret(text); keepCA && err == nil { // without a key there is no CA
+			text = lasting
+		}
 		rest, err := withoutKey(text, key)
 		if err != nil {
 			return nil, exit.With(exit.Usage, err)
+		}
+		if sealsFile(path, text, key) {
+			return nil, exit.Errorf(exit.Rejected, "%s stays, because it seals this file, and so still opens all other keys: "+
+				"put the output of `ashlar keyring export` into the file that ASHLAR_KEYRING_FILE names, and restart the container first", key)
 		}
 		report, err := survey()
 		if err == nil {
@@ -113,6 +124,18 @@ func Remove(path string, key keyring.Key, survey func() (*operate.KeyringReport,
 		return rest, err
 	})
 	return since, err
+}
+
+// sealsFile reports whether a container has sealed the keyring with one of its own keys.
+func sealsFile(path string, text []byte, key keyring.Key) bool {
+	stored, _ := os.ReadFile(path) // Edit has read it
+	for line := range strings.Lines(string(text)) {
+		if f := strings.Fields(line); len(f) == 3 && f[0] == key.Kind && f[1] == key.Name {
+			secret, _ := base64.StdEncoding.DecodeString(f[2]) // a malformed key seals nothing
+			return secrets.Key{Secret: secret}.Seals(stored)
+		}
+	}
+	return false
 }
 
 func withoutKey(text []byte, key keyring.Key) ([]byte, error) {

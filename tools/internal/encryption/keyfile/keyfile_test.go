@@ -1,12 +1,14 @@
 package keyfile
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"ashlar/internal/secrets"
 	"ashlar/s3gw/keyring"
 	"ashlar/tools/internal/encryption/rewrap"
 	"ashlar/tools/operate"
@@ -54,5 +56,50 @@ func TestEditRemovesTheCopyThatACrashLeft(t *testing.T) {
 	err := Edit(filepath.Join(dir, "keyring"), func([]byte) ([]byte, error) { return nil, nil })
 	if left, _ := filepath.Glob(filepath.Join(dir, ".new-*")); err != nil || len(left) != 1 || filepath.Base(left[0]) != ".new-other-123" {
 		t.Errorf("%v; left: %v", err, left)
+	}
+}
+
+// removeFirst creates a keyring with two keys, of which the first is all zeros and unused, and removes that.
+func removeFirst(t *testing.T, keepCA bool) (before, after *keyring.Ring, err error) {
+	path := filepath.Join(t.TempDir(), "keyring")
+	text, _ := keyring.Append([]byte("sse-s3 first "+strings.Repeat("A", 43)+"=\n"), keyring.KindS3, "second")
+	if err := Create(path, text); err != nil {
+		t.Fatal(err)
+	}
+	read := func() *keyring.Ring {
+		ring, err := keyring.Read(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return ring
+	}
+	before = read()
+	key := before.Keys()[0]
+	_, err = Remove(path, key, keepCA, func() (*operate.KeyringReport, error) {
+		unused := &rewrap.Usage{Kind: key.Kind, Name: key.Name, Digest: key.Digest, UnusedSince: time.Now()}
+		return &operate.KeyringReport{Report: rewrap.Report{Keys: []*rewrap.Usage{unused}}}, nil
+	})
+	return before, read(), err
+}
+
+func TestRemoveKeepsTheCA(t *testing.T) {
+	for _, keepCA := range []bool{true, false} { // version 6 cannot read the line
+		before, after, err := removeFirst(t, keepCA)
+		was, _ := before.HTTPSSecret()
+		is, _ := after.HTTPSSecret()
+		if err != nil || len(after.Keys()) != 1 || bytes.Equal(was, is) != keepCA {
+			t.Errorf("with keepCA %v: %v, %v", keepCA, after.Keys(), err)
+		}
+	}
+}
+
+func TestKeyThatSealsTheFileStays(t *testing.T) {
+	key := secrets.Key{Secret: make([]byte, 32)}
+	if err := secrets.Use(secrets.Keys{Current: &key, All: []secrets.Key{key}}); err != nil {
+		t.Fatal(err)
+	}
+	defer secrets.Use(secrets.Keys{})
+	if _, after, err := removeFirst(t, false); err == nil || !strings.Contains(err.Error(), "ASHLAR_KEYRING_FILE") || len(after.Keys()) != 2 {
+		t.Errorf("%v, %v", after.Keys(), err)
 	}
 }
