@@ -219,7 +219,10 @@ func onVolume(t *testing.T, s store) {
 	s.run(t).exits(3, "was edited")
 	check(t, os.Remove(s.volume+"/config/gateway.toml"))
 	check(t, os.Remove(s.volume+"/config/keyring"))
-	s.run(t).exits(3, "keyring is missing")
+	s.with("ASHLAR_SECRET_KEY_FILE=", "ASHLAR_SECRET_KEY=not-the-secret-of-the-disks").run(t).exits(3, "keyring is missing")
+	c = s.run(t).healthy()
+	c.stop()
+	contains(t, c.log(), "is restored from the disks")
 }
 
 func onDevices(t *testing.T, s store) {

@@ -28,7 +28,7 @@ func (o *Container) Check() (warnings []string, err error) {
 		return nil, missingKey(err, path, c.env.supplied)
 	}
 	stored, _ := os.ReadFile(path) // the check of gateway.toml reports that
-	if key := c.env.supplied.Current; key != nil && !secrets.IsSealed(stored) && !c.isNamed(c.keyringFiles()...) {
+	if key := c.env.supplied.Current; key != nil && !secrets.IsSealed(stored) && !c.isNamed(c.keyringFiles()...) && !c.isSecretUnproven() {
 		warnings = append(warnings, fmt.Sprintf("the next start seals the keyring with %s, and the container then needs that key at every start: keep a copy of it", key.From))
 	}
 	if err := c.env.compareParity(c.Record.Plan.Large, c.Record.Plan.Small); err != nil {

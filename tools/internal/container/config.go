@@ -68,7 +68,7 @@ func (c *container) writeConfig(s setup.Service, fixed, defaults tomlKeys, writt
 		return err
 	}
 	switch {
-	case keys["accounts"] == nil: // only those have secrets in the file itself
+	case keys["accounts"] == nil && keys["notify"] == nil: // only those have secrets in the file itself, such as a token in a URL
 		err = setup.WriteIfChanged(path, text)
 	case bytes.Equal(old, text):
 		err = reseal(path)
@@ -105,9 +105,6 @@ func (c *container) writeGateway() error {
 	fixed := tomlKeys{"root-secret-file": secrets.InMemory + rootSecretName}
 	if c.env.supplied.Current != nil {
 		fixed["recovery-secret-file"] = secrets.InMemory + recoverySecretName
-	}
-	if c.suppliesAllKeys() {
-		defaults["keyring-on-disks"] = false
 	}
 	if err := c.writeConfig(setup.GatewayService, fixed, defaults, &c.Record.Container.Gateway); err != nil {
 		return err

@@ -29,8 +29,10 @@ import (
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 	"ashlar/s3gw"
+	"ashlar/s3gw/keyring"
 	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/config/fileaccess"
+	"ashlar/tools/internal/recovery"
 	"ashlar/tools/internal/setup"
 	"ashlar/tools/signed"
 )
@@ -86,6 +88,9 @@ type container struct {
 	// for the paths of MinIO's command. Each drive is a directory that is a disk.
 	home   string
 	drives []string
+	// These are recovery.FindKeys and keyring.Sealed.Open, except in tests.
+	openKeys func(keys *keyring.Sealed, secret string) (*keyring.Opened, error)
+	findKeys func(ctx context.Context, patterns []string, cluster string) (*recovery.DiskKeys, error)
 	// folders are those in MinIO's first path that have become buckets. The log has named filledFolders for their files.
 	folders, filledFolders []string
 
@@ -122,6 +127,7 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 		Give:                func(string, string, string, fs.FileMode) error { return nil }, // one user owns everything
 		Ready:               func(context.Context, string) error { return nil },             // a failure ends ctx
 	}}}
+	c.findKeys, c.openKeys = recovery.FindKeys, (*keyring.Sealed).Open
 	c.Devices, c.continueMember, c.askOthers = c.examineDisks, placement.ContinueAlone, c.askPeers
 	if c.env, err = o.readEnvironment(); err != nil {
 		return err
@@ -159,6 +165,9 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 	if err := c.checkForm(); err != nil {
 		return err
 	}
+	if err := c.restoreKeyring(ctx); err != nil {
+		return err
+	}
 	if err := c.followKeyring(); err != nil {
 		return err
 	}
@@ -193,6 +202,9 @@ func (c *container) openRecord() (err error) {
 	}
 	if c.Record != nil && c.Record.Container == nil {
 		return denied("%s was written by `ashlar setup` on a server, and cannot be used in a container", c.ConfigPath(setup.RecordFile))
+	}
+	if c.isSecretUnproven() {
+		return c.awaitProof()
 	}
 	return c.holdSecrets()
 }

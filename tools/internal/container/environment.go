@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
@@ -25,6 +26,7 @@ import (
 // environment is the configuration of a container. Zero values were not set.
 type environment struct {
 	accessKey, secret string
+	hostname          string
 	minio             *minioserver.Settings
 	buckets           []minioserver.Bucket
 	acceptNoFlush     bool
@@ -59,6 +61,7 @@ func (o *Container) readEnvironment() (environment, error) {
 		return e, err
 	}
 	e.files = o.namedFiles()
+	e.hostname, _ = os.Hostname() // without one, no container counts as another
 	if minio != nil {
 		err = errors.Join(e.useMinIOKey(), e.checkTargetsStay())
 	} else {

@@ -58,12 +58,17 @@ func readGivenKeyring(path, secret string) (_ *givenKeyring, err error) {
 	return given, nil
 }
 
+// isUnused reports whether nothing was encrypted with the volume's keyring yet.
+func (c *container) isUnused() bool {
+	return c.Record == nil || c.Record.Plan.ID == (ashlar.ClusterID{})
+}
+
 // followKeyring copies the environment's keyring to the volume. It never discards a key, and never
 // replaces a newer keyring.
 func (c *container) followKeyring() error {
 	given, path := c.env.keyring, c.ConfigPath(setup.KeyringFile)
 	old, err := textfile.Read(path)
-	unused := c.Record == nil || c.Record.Plan.ID == (ashlar.ClusterID{}) // nothing was encrypted yet
+	unused := c.isUnused()
 	switch {
 	case lacksKey(err) && (given == nil || !unused && !c.Record.Container.KeyringRejected):
 		return missingKey(err, path, c.env.supplied)
@@ -117,13 +122,6 @@ func (c *container) keepKeyring(old []byte) error {
 	kept := path + ".before-" + setup.Timestamp()
 	c.Say("Kept the previous %s as %s.", path, kept)
 	return writeSealed(kept, old)
-}
-
-// suppliesAllKeys reports whether ASHLAR_KEYRING_FILE is a complete copy of the keyring.
-func (c *container) suppliesAllKeys() bool {
-	text, _ := textfile.Read(c.ConfigPath(setup.KeyringFile)) // it differs then
-	given := c.env.keyring
-	return given != nil && !given.derived && c.env.supplied.Current != nil && bytes.Equal(text, given.text)
 }
 
 // noteKeyring records whether the gateway has found that the volume's keyring is not the cluster's.

@@ -56,8 +56,9 @@ func (c *container) recover(ctx context.Context, steps RecoverSteps, memberDamag
 	if err != nil {
 		return err
 	}
+	byRoot := false
 	if ring == nil && (c.Record == nil || c.Record.Container.Recovering) {
-		if ring, err = c.keyringOfDisks(ctx); err != nil {
+		if ring, byRoot, err = c.keyringOfDisks(ctx); err != nil {
 			return err
 		}
 	}
@@ -67,6 +68,9 @@ func (c *container) recover(ctx context.Context, steps RecoverSteps, memberDamag
 	}
 	if steps.KeyringFile != "" { // this needs the record
 		prepare = append(prepare, func(context.Context) error { return c.checkNoNewerCopy(ring) })
+	}
+	if !dryRun && byRoot && c.isForeignSecret(ring) { // the store has done without that secret
+		prepare = append(prepare, func(context.Context) error { return c.awaitProof() })
 	}
 	if !dryRun {
 		adopt := func(context.Context) error { return c.adoptKeyring(ring) }
@@ -184,6 +188,9 @@ func (c *container) recordNewStore(state *setup.ContainerState) error {
 func (c *container) adoptKeyring(ring []byte) error {
 	path := c.ConfigPath(setup.KeyringFile)
 	old, err := secrets.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) && ring != nil {
+		return writeSealed(path, ring)
+	}
 	if err != nil || ring == nil || bytes.Equal(old, ring) {
 		return err
 	}

@@ -75,7 +75,8 @@ func (c *container) isNamed(paths ...string) bool {
 func (c *container) sealVolume(ctx context.Context) error {
 	path := c.ConfigPath(setup.KeyringFile)
 	if before, err := os.ReadFile(path); err != nil {
-		return denied("%s is missing, and objects cannot be read without it: restore it from your copy (%w)", path, err)
+		return denied("%s is missing, objects cannot be read without it, and no variable opens a keyring on the disks: "+
+			"set the variables as at the last start, or restore the file from your copy (%w)", path, err)
 	} else if key := c.env.supplied.Current; !secrets.IsCurrent(before) && key != nil {
 		c.Say("Sealing the keyring and the private keys with %s. From now on, the container does not start without that key.", key.From)
 	} else if !secrets.IsCurrent(before) {
@@ -97,6 +98,12 @@ func (c *container) sealVolume(ctx context.Context) error {
 	}
 	if lost && c.env.cluster == nil { // a cluster has just issued its certificates
 		if err := c.replaceCA(ctx); err != nil {
+			return err
+		}
+	}
+	if key := c.env.supplied.Current; key != nil && key.From == secretVariable && c.Record.Container.Unproven != nil {
+		c.Record.Container.Unproven = nil
+		if err := c.SaveRecord(); err != nil {
 			return err
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"ashlar/placement/pki"
 	"ashlar/placement/wire"
 	"ashlar/s3gw/textfile"
+	"ashlar/tools/internal/recovery"
 	"ashlar/tools/internal/setup"
 )
 
@@ -28,6 +29,10 @@ type testVolume string
 
 // start runs the steps of a start that write the configuration and the keys.
 func (v testVolume) start(t *testing.T, variables ...string) (*container, error) {
+	return v.startWith(t, func(*container) {}, variables...)
+}
+
+func (v testVolume) startWith(t *testing.T, change func(*container), variables ...string) (*container, error) {
 	t.Cleanup(func() { check(t, secrets.Use(secrets.Keys{})) })
 	c := &container{Installer: setup.Installer{Out: io.Discard, Options: setup.Options{Name: "container", Address: "127.0.0.1", NoRootSecret: true, RootAccessKey: "admin"}, Machine: &setup.Machine{
 		ConfigDir: string(v) + "/config", StateDir: string(v) + "/state", Ports: setup.UsualPorts, Give: func(string, string, string, fs.FileMode) error { return nil }}}}
@@ -36,6 +41,8 @@ func (v testVolume) start(t *testing.T, variables ...string) (*container, error)
 	var err error
 	c.env, err = o.readEnvironment()
 	check(t, err)
+	c.findKeys = func(context.Context, []string, string) (*recovery.DiskKeys, error) { return nil, nil }
+	change(c)
 	if err := c.openRecord(); err != nil {
 		return c, err
 	}
@@ -45,7 +52,7 @@ func (v testVolume) start(t *testing.T, variables ...string) (*container, error)
 		}
 		return c.recordNewStore(&setup.ContainerState{})
 	}
-	if err := setup.InTurn(t.Context(), func(context.Context) error { return c.followKeyring() }, prepare, c.configure); err != nil {
+	if err := setup.InTurn(t.Context(), c.restoreKeyring, func(context.Context) error { return c.followKeyring() }, prepare, c.configure); err != nil {
 		return c, err
 	}
 	c.Record.Plan.ID = ashlar.ClusterID{1}
@@ -201,15 +208,65 @@ func TestLastCopyOfAKeyStays(t *testing.T) {
 }
 
 func TestRootPasswordNeverOpensTheKeysOnTheDisks(t *testing.T) {
-	for variable, onDisks := range map[string]bool{
-		kmsVariable + "=" + kmsValue("one"): true, "ASHLAR_CLUSTER_SECRET=" + strings.Repeat("s", 32): true, "ASHLAR_KEYRING_FILE=" + keyringFile(t, newKeyLine(t, "a")): false,
+	for _, variable := range []string{
+		kmsVariable + "=" + kmsValue("one"), "ASHLAR_CLUSTER_SECRET=" + strings.Repeat("s", 32), "ASHLAR_KEYRING_FILE=" + keyringFile(t, newKeyLine(t, "a")),
 	} {
 		c, err := testVolume(t.TempDir()).start(t, variable, "ASHLAR_GATEWAY_CONFIG=[[accounts]]\nid = \"a\"\nkeys = [{access-key = \"KEY\", secret-key = \""+testPassword+"\"}]")
 		check(t, err)
 		testVolume(filepath.Dir(c.ConfigDir)).checkSealed(t)
 		secret, err := textfile.Secret(c.gateway.RecoverySecretFile)
-		if err != nil || len(secret) != 64 || (c.gateway.KeyringOnDisks == nil) != onDisks {
+		if err != nil || len(secret) != 64 || !c.gateway.KeepsKeyringOnDisks() { // `ashlar keyring add` may run at any time
 			t.Errorf("%s: %+v, %v", variable, c.gateway, err)
 		}
 	}
+}
+
+func TestSecretThatChangesSealsNothing(t *testing.T) {
+	secret := func(letter string) string { return secretVariable + "=" + strings.Repeat(letter, 32) }
+	v, ring := asOfVersion6(t, "")
+	for i, step := range []struct {
+		hostname, letter string
+		sealed           bool
+	}{{"1", "a", false}, {"1", "a", false}, {"2", "b", false}, {"2", "b", false}, {"3", "b", true}, {"2", "b", true}} {
+		c, err := v.startWith(t, func(c *container) { c.env.hostname = step.hostname }, secret(step.letter))
+		check(t, err)
+		stored := v.files(t)[c.gateway.KeyringFile]
+		if got, err := secrets.Open(stored); string(got) != ring || secrets.IsSealed(stored) != step.sealed || (c.gateway.RecoverySecretFile != "") != step.sealed {
+			t.Errorf("step %d: %v, the recovery secret is %q, and the file has %s", i, err, c.gateway.RecoverySecretFile, stored)
+		}
+	}
+
+	confirmed, _ := asOfVersion6(t, "")
+	confirmed.run(t, secret("a"), previousVariable+"="+strings.Repeat("a", 32))
+	confirmed.run(t, secret("a"))
+	confirmed.checkSealed(t)
+
+	beside, _ := asOfVersion6(t, "")
+	for _, letter := range []string{"a", "b"} {
+		beside.run(t, secret(letter), kmsVariable+"="+kmsValue("one"))
+		beside.checkSealed(t)
+	}
+}
+
+func TestExportOpensNeitherTheVolumeNorTheDisks(t *testing.T) {
+	for _, variable := range []string{kmsVariable + "=" + kmsValue("one"), secretVariable + "=" + strings.Repeat("s", 32)} {
+		v := testVolume(t.TempDir())
+		exported, _ := keysIn([]byte(v.run(t, variable)), "")
+		ofDisks, err := textfile.Secret(secrets.InMemory + recoverySecretName)
+		check(t, err)
+		stored := v.files(t)[string(v)+"/config/keyring"]
+		if len(exported) == 0 || !secrets.IsSealed(stored) || slices.ContainsFunc(exported, func(k secrets.Key) bool { return k.Seals(stored) || recoverySecret(k) == ofDisks }) {
+			t.Errorf("%s: one of the %d keys of the keyring opens it", variable, len(exported))
+		}
+	}
+}
+
+func TestTokenInTheAddressOfAWebhookIsSealed(t *testing.T) {
+	v := testVolume(t.TempDir())
+	c, err := v.start(t, kmsVariable+"="+kmsValue("one"), "MINIO_NOTIFY_WEBHOOK_ENABLE=on", "MINIO_NOTIFY_WEBHOOK_ENDPOINT=http://127.0.0.1:1/?token="+testPassword)
+	check(t, err)
+	if len(c.gateway.Notify) != 1 {
+		t.Errorf("the targets are %+v", c.gateway.Notify)
+	}
+	v.checkSealed(t)
 }

@@ -16,6 +16,7 @@ import (
 
 const (
 	kmsVariable      = "MINIO_KMS_SECRET_KEY"
+	secretVariable   = "ASHLAR_CLUSTER_SECRET"
 	previousVariable = "ASHLAR_PREVIOUS_KEY"
 
 	// The names of secrets in memory.
@@ -40,8 +41,8 @@ func keysIn(text []byte, variable string) (all []secrets.Key, current *secrets.K
 	return all, current
 }
 
-// readSupplied prefers the keyring, because the other two variables may change while it stays. Each variable stands
-// for a key of a keyring, so a keyring with that key opens the volume too.
+// readSupplied prefers the keyring, because the other two variables may change while it stays. Those two seal with
+// keys that no keyring has, so that an export does not open the keys that are added later.
 func readSupplied(getenv func(string) string, given *givenKeyring, clusterSecret string, kms minioserver.KMSKey) (keys secrets.Keys, err error) {
 	add := func(all []secrets.Key, current *secrets.Key) {
 		keys.All = append(keys.All, all...)
@@ -53,10 +54,12 @@ func readSupplied(getenv func(string) string, given *givenKeyring, clusterSecret
 		add(keysIn(given.text, "ASHLAR_KEYRING_FILE"))
 	}
 	if clusterSecret != "" {
-		add(keysIn(deriveKeyring(clusterSecret), "ASHLAR_CLUSTER_SECRET"))
+		key := secrets.Key{From: secretVariable, Secret: []byte(clusterSecret)}
+		derived, _ := keysIn(deriveKeyring(clusterSecret), secretVariable) // ASHLAR_KEYRING_FILE may have sealed with it
+		add(append(derived, key), &key)
 	}
 	if kms.Name != "" {
-		key := secrets.Key{From: kmsVariable, Secret: kms.Secret}
+		key := secrets.Key{From: kmsVariable, Secret: kms.Sealing}
 		add([]secrets.Key{key}, &key)
 	}
 	previous, err := valueOrFile(getenv, previousVariable)
@@ -68,8 +71,9 @@ func readSupplied(getenv func(string) string, given *givenKeyring, clusterSecret
 		text = deriveKeyring(previous)
 	}
 	all, _ := keysIn(text, previousVariable)
+	all = append(all, secrets.Key{From: previousVariable, Secret: []byte(previous)})
 	if kms, ok := minioserver.ParseKMSKey(previous); ok {
-		all = append(all, secrets.Key{From: previousVariable, Secret: kms.Secret})
+		all = append(all, secrets.Key{From: previousVariable, Secret: kms.Sealing})
 	}
 	add(all, nil)
 	return keys, nil
@@ -100,6 +104,7 @@ func (c *container) holdSecrets() error {
 	if c.isNamed(c.keyringFiles()...) { // sealed with its own key, nothing could open it
 		c.env.supplied.Current = nil
 	}
+	c.env.supplied.Dir = c.ConfigDir
 	all := map[string]string{rootSecretName: c.env.secret}
 	if key := c.env.supplied.Current; key != nil {
 		all[recoverySecretName] = recoverySecret(*key)

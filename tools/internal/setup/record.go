@@ -171,6 +171,8 @@ type ContainerState struct {
 	// KeyringRejected is set while the gateway lacks a key of the cluster. An unrelated keyring may
 	// then replace the volume's.
 	KeyringRejected bool `json:"keyring_rejected,omitempty"`
+	// Unproven is set while ASHLAR_CLUSTER_SECRET seals nothing, because it may be new in each container.
+	Unproven *UnprovenSecret `json:"unproven,omitempty"`
 	// KeyringCopies are the files on MinIO's further drives that follow the keyring.
 	KeyringCopies []string `json:"keyring_copies,omitempty"`
 	// Recovering keeps the daemon from joining the empty quorum of an unfinished recovery.
@@ -184,6 +186,12 @@ type ContainerState struct {
 	Resumed time.Time `json:"resumed,omitzero"`
 	// QuorumAt has the members' previous DNS names, until the cluster runs under those of ASHLAR_PEERS.
 	QuorumAt []client.Member `json:"quorum_at,omitempty"`
+}
+
+// UnprovenSecret identifies a secret, and the container that was first given it.
+type UnprovenSecret struct {
+	KeyID    string `json:"key_id"`
+	Hostname string `json:"hostname"`
 }
 
 // Hold is the part of a container's record during a restore from a running container.

@@ -16,6 +16,8 @@ type KMSKey struct {
 	Name string
 	// Secret is derived from the variable. It is in the keyring, and must not open MinIO's old data.
 	Secret []byte
+	// Sealing is derived from it too, but is in no keyring, so that an export does not open the volume.
+	Sealing []byte
 }
 
 // validKeyName has no slash, because a key named aws/s3/first would hide the one that stored objects need.
@@ -29,7 +31,8 @@ func ParseKMSKey(value string) (KMSKey, bool) {
 		return KMSKey{}, false
 	}
 	secret, err := hkdf.Key(sha256.New, given, nil, "ashlar kms "+name, kmsKeyBytes)
-	return KMSKey{Name: name, Secret: secret}, err == nil
+	sealing, _ := hkdf.Key(sha256.New, given, nil, "ashlar volume "+name, kmsKeyBytes) // it fails as the first does
+	return KMSKey{Name: name, Secret: secret, Sealing: sealing}, err == nil
 }
 
 // KMSKeyOf returns the key that an environment names, or one without a name if it names no valid one.
