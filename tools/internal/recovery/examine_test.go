@@ -100,7 +100,7 @@ func TestACancelledExaminationFindsNoDamage(t *testing.T) {
 
 // A release that took such a stripe for damage would recover an older state.
 func TestAJournalOfANewerFormatStopsTheRecovery(t *testing.T) {
-	spoil := func(c *cluster) { c.stripes[len(c.stripes)-1].bytes[0]++ }
+	spoil := func(c *cluster) { c.stripes[len(c.stripes)-1].bytes[0] = 3 }
 	withCluster(t, "one history", func(c *cluster) {
 		c.objects.put("a")
 		spoil(c)
