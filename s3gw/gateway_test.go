@@ -24,7 +24,7 @@ func TestConfigReachesTheServer(t *testing.T) {
 	}
 	// What these name is opened or looked up first.
 	elsewhere := map[string]bool{"Listen": true, "TLSListen": true, "TLSCertFile": true, "TLSKeyFile": true, "TLSDir": true, "TLSMode": true, "MetricsListen": true, "Console": true, "Placement": true,
-		"RootAccessKey": true, "RootSecretFile": true, "ShutdownDelay": true, "KeyringFile": true, "KeyringOnDisks": true, "RecoverySecretFile": true, "Vault": true, "Accounts": true, "Replication": true, "LocalHost": true, "Zone": true,
+		"RootAccessKey": true, "RootSecretFile": true, "ShutdownDelay": true, "KeyringFile": true, "TLSOwnCA": true, "TLSNames": true, "KeyringOnDisks": true, "RecoverySecretFile": true, "Vault": true, "Accounts": true, "Replication": true, "LocalHost": true, "Zone": true,
 		"OIDC": true, "LDAP": true, "SignOn": true, "ConsoleUnencrypted": true}
 	given := 0
 	for f, v := range reflect.ValueOf(c).Fields() {

@@ -82,3 +82,17 @@ func TestAnOlderMapTakesTheKeysOfTheDisks(t *testing.T) {
 		t.Errorf("after a gateway has opened them: %+v, %v", c.m().Keys, err)
 	}
 }
+
+func TestARestoreOfVersion6GetsTheNamesKeyBeforeItServes(t *testing.T) {
+	c := newCrew(t)
+	saved, backup := c.m().Clone(), ashlar.NewID()
+	s := New(c.cfg, nil, c.now)
+	for _, hidden := range []bool{false, true} {
+		if hidden {
+			saved.Keys.Names, saved.Stored = testNames, topology.StoresHiddenNames
+		}
+		if err := s.Restore(c.now, c.now, backup, backup, saved); err != nil || s.Map().HidesNames() != hidden {
+			t.Fatalf("want hidden names: %v; got %+v, %v", hidden, s.Map().Keys, err)
+		}
+	}
+}

@@ -22,8 +22,8 @@ const (
 // and no table. Hosts keep their ids, disks their numbers, groups their disks; the
 // shards get new replicas once the hosts are here, and the cluster is not formed
 // until Restored is told that the rows are back. The name of the run is kept from
-// the first call; repeating it only adds the revocations of m. A cluster that has
-// something is Denied. Created is as of when the backup is.
+// the first call; repeating it only adds the revocations and the names key of m. A cluster
+// that has something is Denied. Created is as of when the backup is.
 func (s *Machine) Restore(now, created time.Time, backup, run ashlar.ID, m *topology.Map) error {
 	have := s.Map()
 	if have.Restore.Importing && have.Restore.Backup == backup {
@@ -31,6 +31,10 @@ func (s *Machine) Restore(now, created time.Time, backup, run ashlar.ID, m *topo
 			if i := s.revocation(r.Role, r.Name); i < 0 || r.Until.After(s.Map().Revoked[i].Until) {
 				s.Revoke(r.Until, r.Role, r.Name)
 			}
+		}
+		if m.HidesNames() && have.Keys.Names == "" { // the first checkpoints have all names
+			s.edit().Keys.Names = m.Keys.Names
+			s.RecordFormats(topology.StoresHiddenNames)
 		}
 		return nil
 	}

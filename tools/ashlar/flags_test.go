@@ -34,7 +34,7 @@ var meanings = map[string]string{
 	"smart-dir": "the results", "start": "^start recording|^create the index", "stop": "drop", "stripe-size": "stripe", "timeout": "^maximum wait", "until": "before this time",
 	"verify": "check every byte|compare", "wait": "^return when", "warmup": "not measured", "zone": "a zone|failure domain",
 	"secret-file": "secret",
-	"all": "^also list", "keep-deleted": "standby.* keeps", "requests": "in each measurement|^measured requests",
+	"all":         "^also list", "keep-deleted": "standby.* keeps", "requests": "in each measurement|^measured requests",
 }
 
 func TestOneFlagNameHasOneMeaning(t *testing.T) {

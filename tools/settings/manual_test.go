@@ -76,7 +76,7 @@ func TestManualHasTheDefaults(t *testing.T) {
 	}
 	want := map[string]map[string]any{"daemon": daemonWant, "placement": newClusterDefaults(t), "gateway": {
 		"region": source(t, "s3gw/buckets.go", `const usEast1 = (.*)`), "any-region": false, "signature-v2": false,
-		"tls-mode": wire.TLSRequire, "default-encryption": "AES256",
+		"tls-mode": wire.TLSRequire, "default-encryption": "AES256", "keyring-on-disks": (&s3gw.Config{KeyringFile: "keyring"}).KeepsKeyringOnDisks(),
 		"console-unencrypted": false, "tls-own-ca": false, "notify.unencrypted": false,
 		"shutdown-delay":     time.Duration(source(t, "s3gw/gateway.go", `shutdownDelay = (.*)`).(int64)),
 		"shutdown-grace":     time.Duration(source(t, "s3gw/gateway.go", `shutdownGrace = (.*)`).(int64)),

@@ -74,7 +74,8 @@ func (r revocations) carryOver(ctx context.Context, rows meta.Store, run ashlar.
 	return present.CarryOver(ctx, rows, run, func(done string) { r.say("%s", done) })
 }
 
-// revokeCertificates gives the quorum the revocations of all cluster maps in the journal. It returns the newest map.
+// revokeCertificates gives the quorum the revocations and the names key of the cluster maps in the journal. It returns
+// the newest map.
 func (r revocations) revokeCertificates(ctx context.Context, set *journalread.Set, run ashlar.ID, info backup.Info) (*topology.Map, error) {
 	maps, err := set.Maps(ctx)
 	if err != nil {
@@ -98,7 +99,10 @@ func (r revocations) revokeCertificates(ctx context.Context, set *journalread.Se
 			}
 		}
 	}
-	if len(amended.Revoked) == len(info.Map.Revoked) {
+	if newest.HidesNames() { // a backup of version 6 lacks the key
+		amended.Keys.Names, amended.Stored = newest.Keys.Names, amended.Stored|topology.StoresHiddenNames
+	}
+	if len(amended.Revoked) == len(info.Map.Revoked) && amended.Keys == info.Map.Keys {
 		return newest, nil
 	}
 	return newest, r.Place.Restore(ctx, info.ID, run, info.Created, amended)
