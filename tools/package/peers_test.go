@@ -366,7 +366,7 @@ func TestPeersLoseVolumes(t *testing.T) {
 	p.signal(syscall.SIGTERM, 0, 1, 2)
 	p.run(0, "ASHLAR_PEERS=").exits(3, "cannot run alone")
 	p.run(0, "ASHLAR_NAME=store-1").exits(3, "belongs to store-0")
-	p.run(0, "ASHLAR_CLUSTER_SECRET="+strings.Repeat("x", 32)).exits(3, "set the previous secret again")
+	p.run(0, "ASHLAR_CLUSTER_SECRET="+strings.Repeat("x", 32)).exits(3, "set its previous value again")
 
 	kept := p.stores[1].volume
 	p.stores[0].volume, p.stores[1].volume = newVolume(t), newVolume(t)
