@@ -126,6 +126,9 @@ func openAndContinue(m *machine) {
 		m.awaitHealthy(int(topology.CurrentLevel()))
 		m.stop(syscall.SIGTERM)
 		m.loseAllButDisks()
+		if m.isDev() {
+			m.run("keyring recover" + m.where())
+		}
 		m.run("recover" + m.where())
 		m.open()
 		m.check("after a recovery without the keyring", slices.Concat(m.Probes, written))
