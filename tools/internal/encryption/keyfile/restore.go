@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -16,6 +17,9 @@ import (
 // keeps its other keys, in places where they become neither the current nor the default one.
 func Restore(path string, saved []byte) (added []string, err error) {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil { // it may be lost too; the file has its own mode
+			return nil, err
+		}
 		if err := Create(path, nil); err != nil {
 			return nil, err
 		}
