@@ -71,7 +71,7 @@ func ProvisionStatus() string { return shortProblem(ProvisionProblem()) }
 func shortProblem(problem string) string {
 	const lengthMax = 400
 	_, cause, _ := strings.Cut(strings.TrimPrefix(problem, "Warning: "), ": ")
-	return fmt.Sprintf("%.*s", lengthMax, strings.Join(strings.Fields(cause), " "))
+	return fmt.Sprintf("%.*s", lengthMax, strings.TrimSuffix(strings.Join(strings.Fields(cause), " "), "."))
 }
 
 // provision applies ASHLAR_PROVISION_FILE. It reports false if ctx has ended first.

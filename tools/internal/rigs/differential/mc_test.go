@@ -137,6 +137,7 @@ type mcPair struct {
 	random *rand.Rand
 	// secrets has the last secret of each user, also of a removed one.
 	secrets                              map[string]string
+	given                                map[string][2]string
 	disabled                             map[string]bool // such as "--user ann" and "--group staff"
 	commands, succeeded, probes, allowed int
 }
@@ -171,7 +172,7 @@ func TestSameCommands(t *testing.T) {
 func newMCPair(t *testing.T, seed uint64) *mcPair {
 	hook := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(hook.Close)
-	p := &mcPair{t: t, dir: t.TempDir(), random: rand.New(rand.NewPCG(seed, 59)), secrets: map[string]string{}, disabled: map[string]bool{}}
+	p := &mcPair{t: t, dir: t.TempDir(), random: rand.New(rand.NewPCG(seed, 59)), secrets: map[string]string{}, given: map[string][2]string{}, disabled: map[string]bool{}}
 	p.sites[0], _ = startMinIO(t, scannerOff, "MINIO_NOTIFY_WEBHOOK_ENABLE_PRIMARY=on", "MINIO_NOTIFY_WEBHOOK_ENDPOINT_PRIMARY="+hook.URL)
 	p.sites[1] = gatewayAt(t, sourceRoot, "minio", 0, func(o *s3gw.Options) {
 		o.Operator, o.Targets = iam.RootCanonical(), []courier.Config{{Name: "primary", Kind: "webhook"}}
@@ -227,10 +228,11 @@ func changesStatusOf(user, line string) bool {
 	return slices.Contains([]string{"admin user enable m " + user, "admin user disable m " + user, "admin user rm m " + user}, line)
 }
 
+// command never repeats a secret, because Ashlar rejects one that was revoked.
 func (p *mcPair) command() string {
 	known := keysOf(p.secrets)
 	user, group, policy, bucket := p.pick(mcUsers, known, known, known), p.pick(mcGroups, mcGroups[:1]), p.pick(mcPolicies), "m/"+p.pick(mcBuckets)
-	file, secret, key, plain := p.pick(keysOf(mcFiles)), p.pick(mcSecrets), p.pick(mcPlain, mcScoped), p.pick(mcPlain, mcPlain[:1])
+	file, secret, key, plain := p.pick(keysOf(mcFiles)), fmt.Sprint(p.pick(mcSecrets), p.commands), p.pick(mcPlain, mcScoped), p.pick(mcPlain, mcPlain[:1])
 	holder := p.pick([]string{"--user " + user, "--user ann", "--group " + group})
 	if p.disabled[holder] { // MinIO cannot change its policies
 		holder = "--user nobody"
@@ -283,6 +285,7 @@ func (p *mcPair) run(sender string, args []string) bool {
 		return false
 	}
 	p.succeeded++
+	p.noteSecret(args)
 	if len(args) == 6 && slices.Equal(args[:3], []string{"admin", "user", "add"}) {
 		p.secrets[args[4]] = args[5]
 		p.disabled["--user "+args[4]] = false
@@ -291,6 +294,23 @@ func (p *mcPair) run(sender string, args []string) bool {
 		p.disabled["--"+args[1]+" "+strings.ReplaceAll(args[4], " ", "~")] = args[2] == "disable"
 	}
 	return true
+}
+
+// noteSecret keeps the last two secrets of each access key.
+func (p *mcPair) noteSecret(args []string) {
+	after := func(word string) string { return args[slices.Index(args, word)+1] }
+	var key, secret string
+	switch {
+	case slices.Contains(args, "--access-key") && slices.Contains(args, "--secret-key"):
+		key, secret = after("--access-key"), after("--secret-key")
+	case slices.Contains(args, "--secret-key"):
+		key, secret = after("m"), after("--secret-key")
+	case len(args) == 6 && slices.Equal(args[:3], []string{"admin", "user", "add"}):
+		key, secret = args[4], args[5]
+	default:
+		return
+	}
+	p.given[key] = [2]string{secret, p.given[key][0]}
 }
 
 // expect checks on which sides a command succeeds. If they are to agree, their outputs must agree too.
@@ -390,7 +410,8 @@ func (p *mcPair) comparePermissions(after string) {
 	}
 	public := p.compareKeys(after, "nobody", [2]signed.Keys{}, nil)
 	for _, key := range slices.Concat(mcUsers, mcPlain, mcScoped) {
-		for _, secret := range mcSecrets {
+		for i, secret := range p.given[key] {
+			secret = cmp.Or(secret, mcSecrets[i])
 			keys := signed.Keys{AccessKey: key, SecretKey: secret}
 			p.compareKeys(after, key+" with "+secret, [2]signed.Keys{keys, keys}, public)
 		}
