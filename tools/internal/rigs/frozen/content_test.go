@@ -97,9 +97,10 @@ func (w *writer) record(p probe) probe {
 		return !ofObject && !lasting.MatchString(name) || ephemeral.MatchString(name)
 	})
 	maps.Copy(got, p.Want)
-	if p.Want = got; len(got) == 0 {
+	if len(got) == 0 {
 		w.Fatalf("%s prints nothing", p.Command)
 	}
+	p.Want = got
 	return p
 }
 

@@ -83,7 +83,8 @@ func onMachine(t *testing.T, program string, f func(*machine)) {
 		must(t, syscall.Mount(source, m.path(target), "", syscall.MS_BIND, ""))
 	}
 	t.Cleanup(func() {
-		if m.stop(syscall.SIGKILL); t.Failed() {
+		m.stop(syscall.SIGKILL)
+		if t.Failed() {
 			devtest.PrintLogs(t, m.root)
 			devtest.PrintLogs(t, m.path(devDir))
 		}
