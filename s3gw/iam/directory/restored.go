@@ -155,7 +155,8 @@ func (c *carrying) key(ch *change, id string) (string, error) {
 		return c.deleteKey(ch, id, k)
 	}
 	done, wasActive := "", k.Active
-	if c.narrow(id, k); wasActive && !k.Active {
+	c.narrow(id, k)
+	if wasActive && !k.Active {
 		done = fmt.Sprintf("%s stays inactive.", describeKey(id, k))
 	}
 	return done, ch.put(accessKeyRow(id), k)

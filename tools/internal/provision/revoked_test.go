@@ -33,7 +33,8 @@ func TestARevokedKeyDoesNotReturn(t *testing.T) {
 			wantError(t, err, "access key app of app")
 			for range 2 {
 				_, err = f.Apply(t.Context(), s.Cluster)
-				if wantError(t, err, "access key app of app"); Transient(err) {
+				wantError(t, err, "access key app of app")
+				if Transient(err) {
 					t.Error("a container would try again and again")
 				}
 			}

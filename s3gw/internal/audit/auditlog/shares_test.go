@@ -62,7 +62,8 @@ func TestSharesLimitOnlyTheirHolders(t *testing.T) {
 			{"the operator", "operator", "root", "s3:PutBucketPolicy", floodMax},
 		} {
 			n := g.flood(c.account, c.actor, c.action)
-			if accepted += n; n < c.want-1 || n > c.want+1 {
+			accepted += n
+			if n < c.want-1 || n > c.want+1 {
 				w.Errorf("%s: %d requests were accepted, want about %d", c.why, n, c.want)
 			}
 		}
