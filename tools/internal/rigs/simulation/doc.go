@@ -107,8 +107,8 @@
 //   - (i) No log line or error contains "invariant violated". Hard code states its invariants at its types,
 //     and a check method tests them before the step that changes data. A stored journal head that violates one
 //     is replaced, and "ashlar recover" counts a violation as a loss that needs consent.
-//   - (j) The audit log verifies, and has each acknowledged change once until its record may expire or be
-//     trimmed. A deleted account has no bucket, and acknowledged buckets and objects stay. ListBuckets and a
+//   - (j) The audit log verifies, and has each acknowledged change once until its record may expire.
+//     A deleted account has no bucket, and acknowledged buckets and objects stay. ListBuckets and a
 //     group's members are exact. No gateway serves a bucket or an access key 2 seconds after its removal.
 //   - (k) A real log opens, and then lists exactly the pieces that its device holds. Only a write that a crash
 //     interrupted may have either outcome. It returns the bytes that were written, or calls a damaged piece
