@@ -87,8 +87,9 @@ func (o Options) service(role wire.Role) (service, error) {
 // keep saves the files for the user of the service, and says what is left to do.
 func (s service) keep(out io.Writer, files pki.Files, role wire.Role, replace bool) error {
 	own := s.TLSDir
-	if _, err := os.Stat(s.Dir); errors.Is(err, fs.ErrNotExist) && filepath.Dir(s.TLSDir) == filepath.Clean(s.Dir) && s.Dir != "" {
-		own = s.Dir // Save creates the state directory too
+	state := filepath.Dir(settings.DefaultTLSDir(places[role].service, s.Dir)) // a gateway has no key for it
+	if _, err := os.Stat(state); errors.Is(err, fs.ErrNotExist) && filepath.Dir(s.TLSDir) == state {
+		own = state // Save creates the state directory too
 	}
 	if err := files.Save(s.TLSDir, replace); err != nil {
 		return exit.RejectedIf(err, ashlar.Exists)
