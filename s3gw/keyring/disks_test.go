@@ -458,3 +458,20 @@ func TestATooLargeKeyringNamesTheRemedy(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestAReplacedHTTPSCADoesNotReturn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		keys := line(KindS3, "first")
+		s := newSite(t, "https-ca "+key()+"\n"+keys, 1)
+		g := s.gateways[0]
+		s.start(g)
+		noError(t, g.Check(t.Context()))
+		s.kill(g)
+		g.write(t, keys)
+		s.start(g)
+		noError(t, g.Check(t.Context()))
+		if s.recovered("first secret") != keys {
+			t.Error("the disks keep the secret of the previous CA")
+		}
+	})
+}
