@@ -2,10 +2,12 @@
 // breaks them:
 //
 //	go run ./tools/servers              # as root, at the top of the repository
-//	go run ./tools/servers -short       # installs, stores and reads: for .ci/run
+//	go run ./tools/servers -short       # installs, stores and reads
+//	go run ./tools/servers -security    # that, and the table of docs/reference/security.md: for .ci/run
 //	go run ./tools/servers -upgrade     # from the previous release, set up by hand, to the package and to TLS
 //	go run ./tools/servers -example     # follows docs/start/install-example.md
-//	go run ./tools/servers -setup       # ashlar setup on one server, and on three others
+//	go run ./tools/servers -recover     # destroys system disks, and recovers with what setup has printed
+//	go run ./tools/servers -setup       # that, and ashlar setup on one server and on three others
 //	go run ./tools/servers -alerts      # mail for a dead disk, its replacement and a lost quorum
 //
 // The servers boot systemd in containers of systemd-nspawn. Their disks are loop devices, and each
@@ -23,8 +25,8 @@
 // /sys read-only.
 //
 // Their root file system is made once, with mmdebstrap, in the folder of -cache. It also needs
-// systemd-container, util-linux and awscli. The previous release is built from the repository's
-// history, which a shallow clone does not have.
+// systemd-container, util-linux and awscli, and for -security skopeo and umoci. Version 6 is
+// built from the repository's history, which a shallow clone does not have.
 package main
 
 import (
@@ -45,12 +47,14 @@ const inside = "inside-namespaces"
 
 // The kinds of runs.
 const (
-	full    = "full"
-	short   = "short"
-	upgrade = "upgrade"
-	example = "example"
-	setup   = "setup"
-	alerts  = "alerts"
+	full     = "full"
+	short    = "short"
+	upgrade  = "upgrade"
+	example  = "example"
+	setup    = "setup"
+	alerts   = "alerts"
+	recovery = "recover"
+	security = "security"
 )
 
 func main() {
@@ -79,6 +83,9 @@ func command() error {
 	flag.BoolFunc("example", "follow the example installation, create a user and replace a disk", func(string) error { kind = example; return nil })
 	flag.BoolFunc("setup", "use ashlar setup on one server and on three others, recover one of each, and stop one", func(string) error { kind = setup; return nil })
 	flag.BoolFunc("alerts", "get mail for a dead disk, its replacement and two stopped servers", func(string) error { kind = alerts; return nil })
+	flag.BoolFunc("recover", "destroy the system disks of a new store, of one of version 6, and after rotations", func(string) error { kind = recovery; return nil })
+	flag.BoolFunc("security", "like -short; then observe each way of installing, for the table of the manual", func(string) error { kind = security; return nil })
+	previous := flag.String("previous", previousCommit, "version 6, as a `program` or a commit")
 	built := flag.String("deb", "", "install this `package` instead of building one")
 	flag.Parse()
 	if os.Geteuid() != 0 {
@@ -102,15 +109,24 @@ func command() error {
 	if err != nil {
 		return err
 	}
-	previous := ""
-	if kind == upgrade {
-		if previous, err = previousRelease(ctx, *cache); err != nil {
-			return err
-		}
-	}
 	deb, err := filepath.Abs(*built)
 	if *built == "" {
 		deb, err = buildPackage()
+	}
+	if err != nil {
+		return err
+	}
+	prepared := ""
+	switch kind {
+	case upgrade:
+		prepared, err = earlierRelease(ctx, *cache, previousCommit)
+	case setup, recovery:
+		prepared, err = earlierProgram(ctx, *cache, *previous)
+	case security:
+		if prepared, err = os.MkdirTemp(*cache, "images-"); err == nil { // a container does not accept a volume in memory
+			defer os.RemoveAll(prepared)
+			err = unpackImages(deb, prepared)
+		}
 	}
 	if err != nil {
 		return err
@@ -128,7 +144,7 @@ func command() error {
 	if err := os.Mkdir(group, 0o755); err != nil {
 		return err
 	}
-	err = isolated(ctx, kind, root, deb, dir, previous, fmt.Sprint(*update))
+	err = isolated(ctx, kind, root, deb, dir, prepared, fmt.Sprint(*update))
 	if ctx.Err() != nil {
 		err = context.Cause(ctx) // the signal
 	}

@@ -39,7 +39,7 @@ func TestPagesHaveWhatIsFollowed(t *testing.T) {
 		{installPage, "Install the package", []string{"go run ./tools/package", "apt install ./dist/"}},
 		{installPage, "Configure and start the services", []string{"cp /usr/share/ashlar/examples/placement.toml", "systemctl start", "ashlar disk list", "ashlar disk claim"}},
 		{installPage, "Set up the servers", []string{"ashlar setup --servers 3", "ashlar setup --servers 3", "ashlar setup --join-file -", "ashlar setup --join-file -"}},
-		{recoveryPage, recoveryHeading, []string{"ashlar setup --recover --keyring /root/keyring", "ashlar setup", "ashlar setup --recover --join-file -", "ashlar setup", "ashlar setup --recover", "ashlar setup"}},
+		{recoveryPage, recoveryHeading, []string{"ashlar setup --recover", "ashlar setup", "ashlar setup --recover --join-file -", "ashlar setup", "ashlar setup --recover", "ashlar setup"}},
 		{backupPage, "A server", []string{"systemctl stop", "systemctl start", "systemctl stop", "ashlar recover"}},
 		{singlePage, "Install", []string{"apt install ./dist/", "apt install ./dist/", "ashlar setup", "ashlar setup"}},
 		{portsPage, "Start over", []string{"ashlar setup --start-over", "ashlar setup --start-over"}},

@@ -45,6 +45,9 @@ func (c *cluster) answers(s *server, service string) map[string]string {
 func (c *cluster) edit(s *server, file string) error {
 	return s.change(file, func(text string) (string, error) {
 		for key, value := range c.answers(s, strings.TrimSuffix(filepath.Base(file), ".toml")) {
+			if c.asShipped && slices.Contains([]string{"listen", "metrics", "metrics-listen", "trusted-proxies"}, key) {
+				continue
+			}
 			var err error
 			if text, err = set(text, key, value); err != nil {
 				return "", err

@@ -34,12 +34,11 @@ var (
 func (c *cluster) setupSteps() []step {
 	all := c.servers
 	return []step{
-		{"the package is installed", func(context.Context) error { return c.install() }},
 		{"one server: setup changes nothing without consent", func(context.Context) error { return c.declined(all[0]) }},
 		{"one server: setup, with HTTPS from certbot's files, and the first objects", func(context.Context) error { return c.setupSingle(all[0]) }},
 		{"one server: setup again changes nothing", func(context.Context) error { return c.setupAgain(all[0]) }},
 		{"one server: a bucket and a key for it", func(context.Context) error { return c.bucketAndKey(all[0]) }},
-		{"one server: the system disk is lost, and the keyring is enough", func(context.Context) error { return c.recoverSingle(all[0]) }},
+		{"one server: the system disk is lost, and a copy of the keyring or the root secret is enough", func(context.Context) error { return c.recoverSingle(all[0]) }},
 		{"one server: HTTPS is added later", func(context.Context) error { return c.httpsLater(all[0]) }},
 		{"one server: the system disk is lost, and /etc/ashlar is restored", func(context.Context) error { return c.recoverSaved(all[0]) }},
 		{"one server: the address changes", func(context.Context) error { return c.moveAndBack(all[0]) }},
@@ -94,8 +93,12 @@ func (c *cluster) adopt(s *server, out string) error {
 	if line == "" {
 		return nil
 	}
-	_, err := run("env", "HOME="+c.dir, "bash", "-ec", line+`; cat "$AWS_CA_BUNDLE" >> `+c.certificate())
-	return err
+	// The line of the latest server is for all. It replaces the earlier ones.
+	ca, err := run("env", "HOME="+c.dir, "bash", "-ec", line+`; cat "$AWS_CA_BUNDLE"`)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(c.certificate(), []byte(c.certbot+ca), 0o600)
 }
 
 func (c *cluster) declined(s *server) error {
@@ -117,6 +120,7 @@ func (c *cluster) setupSingle(s *server) error {
 	if err != nil {
 		return err
 	}
+	c.certbot = string(trusted)
 	return errors.Join(os.WriteFile(c.certificate(), trusted, 0o600), c.store(s.s3()), c.read("https://"+s.ip))
 }
 

@@ -30,14 +30,21 @@ func (c *cluster) recoverSingle(s *server) error {
 	if err := s.loseSystemDisk(); err != nil {
 		return err
 	}
-	_, err := s.sh(`set -e; ashlar setup --yes 2>&1 | grep -e '--recover --keyring'
-(ashlar recover || test $? = 3) | grep '^Next: .*ashlar setup --recover --keyring FILE'
+	_, err := s.sh(`set -e; ashlar setup --yes 2>&1 | grep -e 'setup --recover'
+(ashlar recover || test $? = 3) | grep '^Next: .*ashlar setup --recover'
 (umask 077; echo "sse-s3 first $(openssl rand -base64 32)" > wrong)
 code=0; ashlar setup --yes --recover --keyring wrong || code=$?; test $code = 3; ` + nothingWritten)
 	if err != nil {
 		return err
 	}
-	if _, err := c.setup(s, recoveryHeading, recoveryPage, 0, ""); err != nil {
+	out, err := s.sh("ashlar setup --yes --recover --keyring keyring")
+	if err := errors.Join(err, c.adopt(s, out)); err != nil {
+		return err
+	}
+	if err := errors.Join(c.read(s.s3()), s.loseSystemDisk()); err != nil {
+		return err
+	}
+	if _, err := c.setup(s, recoveryHeading, recoveryPage, 0, c.secret); err != nil {
 		return err
 	}
 	_, err = s.sh("ashlar recover")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"time"
 )
@@ -20,11 +21,17 @@ func (c *cluster) steps(kind string) []step {
 	boot := step{"the servers boot", func(ctx context.Context) error {
 		return c.each(func(s *server) error { return s.boot(ctx, c.net, c.deb) })
 	}}
+	install := step{"the package is installed", func(context.Context) error { return c.install() }}
 	switch kind {
 	case upgrade:
 		return append([]step{boot}, c.upgradeSteps()...)
+	case recovery:
+		return append([]step{boot, install}, c.systemDiskSteps()...)
 	case setup:
-		return append([]step{boot}, c.setupSteps()...)
+		renew := step{"the servers get new disks", func(ctx context.Context) error {
+			return c.each(func(s *server) error { return c.renew(ctx, s) })
+		}}
+		return slices.Concat([]step{boot, install}, c.systemDiskSteps(), []step{renew}, c.setupSteps())
 	case alerts:
 		return append([]step{boot}, c.alertSteps()...)
 	case example:
@@ -32,7 +39,7 @@ func (c *cluster) steps(kind string) []step {
 	}
 	steps := []step{
 		boot,
-		{"the package is installed", func(context.Context) error { return c.install() }},
+		install,
 		{"placement members start, with certificates", func(context.Context) error { return c.placement() }},
 		{"hosts claim their disks and start", func(context.Context) error { return c.hosts() }},
 		{"gateways start", func(context.Context) error { return c.gateways() }},
@@ -43,6 +50,9 @@ func (c *cluster) steps(kind string) []step {
 	}
 	if kind == short {
 		return steps
+	}
+	if kind == security {
+		return append(steps, step{"each way of installing gives a stranger, a disk and a copy what the manual says, and is recovered", c.securityTable})
 	}
 	return append(steps,
 		step{"a gateway restarts, and reads go on", c.restart},

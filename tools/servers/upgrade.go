@@ -15,15 +15,27 @@ import (
 // previousCommit is version 6.
 const previousCommit = "5e3d4ae0"
 
-// previousRelease returns a folder with the binary and the units of the previous release, and builds
+// earlierProgram returns the path of a program, or else builds the commit.
+func earlierProgram(ctx context.Context, cache, pathOrCommit string) (string, error) {
+	if _, err := os.Stat(pathOrCommit); err == nil {
+		return filepath.Abs(pathOrCommit)
+	}
+	if !regexp.MustCompile(`^[0-9a-f]{7,40}$`).MatchString(pathOrCommit) {
+		return "", fmt.Errorf("%s is neither a program nor a commit", pathOrCommit)
+	}
+	folder, err := earlierRelease(ctx, cache, pathOrCommit)
+	return filepath.Join(folder, "ashlar"), err
+}
+
+// earlierRelease returns a folder with the binary and the units of a commit, and builds
 // it if it is not in the cache.
-func previousRelease(ctx context.Context, cache string) (string, error) {
-	folder := filepath.Join(cache, previousCommit)
+func earlierRelease(ctx context.Context, cache, commit string) (string, error) {
+	folder := filepath.Join(cache, commit)
 	return folder, once(folder, func(making string) error {
 		tree := filepath.Join(making, "tree")
 		for _, line := range []string{
 			"mkdir " + tree,
-			"git archive " + previousCommit + " | tar -x -C " + tree,
+			"git archive " + commit + " | tar -x -C " + tree,
 			"cd " + tree + " && CGO_ENABLED=0 go build -o ../ashlar ./tools/ashlar",
 			"mv " + tree + "/systemd " + making,
 			"rm -r " + tree,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,31 +22,40 @@ type cluster struct {
 	net      *network.Network
 	servers  []*server
 	dir      string // in memory, for everything that is written
+	lower    string // the file system of a new server
 	deb      string // the package
-	previous string // folder of the previous release
+	previous string // version 6: its folder for -upgrade, and otherwise its program
+	images   string // for -security: the folder of the unpacked images and their volumes
 	code     string // of large stripes
 	secret   string // of the first access key
+	certbot  string // the certificate that stands for one of a public CA
 
-	update   bool  // write what commands print into the pages
-	outdated error // where the pages show something else
+	asShipped bool  // the reader opens no optional port
+	update    bool  // write what commands print into the pages
+	outdated  error // where the pages show something else
 }
 
-// within runs in the namespaces: it boots the servers and does all steps until one fails.
-func within(kind, root, deb, dir, previous string, update bool) error {
+// within runs in the namespaces: it boots the servers and does all steps until one fails. prepared
+// is what this kind of run needs besides the package.
+func within(kind, root, deb, dir, prepared string, update bool) error {
 	m, err := readManual()
 	if err != nil {
 		return err
 	}
-	c := &cluster{manual: m, dir: dir, deb: deb, previous: previous, update: update, code: "8+4"}
+	c := &cluster{manual: m, dir: dir, lower: root, deb: deb, previous: prepared, images: prepared, update: update, code: "8+4"}
 	disks := 4 // three servers hold the widest stripe
-	if kind == short {
+	if kind == short || kind == security {
 		c.code, disks = "2+1", 1 // a disk is measured for 20 seconds when it is claimed
 	}
 	names := []string{"server1", "server2", "server3"}
 	if kind == setup {
 		names = append(names, "server4")
 	}
-	if err := c.build(root, names, disks); err != nil {
+	var others []string
+	if kind == security {
+		others = append([]string{"single"}, otherNodes...)
+	}
+	if err := c.build(root, names, others, disks); err != nil {
 		return err
 	}
 	passed := 0
@@ -75,7 +85,7 @@ func within(kind, root, deb, dir, previous string, update bool) error {
 }
 
 // build makes the network and the servers, each with so many disks.
-func (c *cluster) build(root string, names []string, disks int) error {
+func (c *cluster) build(root string, names, otherNodes []string, disks int) error {
 	groups, err := cgroupRoot()
 	if err != nil {
 		return err
@@ -95,7 +105,7 @@ func (c *cluster) build(root string, names []string, disks int) error {
 			return err
 		}
 	}
-	if c.net, err = network.New(names...); err != nil {
+	if c.net, err = network.New(slices.Concat(names, otherNodes)...); err != nil {
 		return err
 	}
 	for _, name := range names {
