@@ -57,7 +57,8 @@ func FindKeys(ctx context.Context, paths []string) map[ashlar.ClusterID]ClusterK
 	for range len(results) {
 		f := <-results
 		c := all[f.cluster]
-		if c.Disks++; f.keys.Version > c.Version {
+		c.Disks++
+		if f.keys.Version > c.Version {
 			c.Keys = f.keys
 		}
 		all[f.cluster] = c

@@ -81,7 +81,8 @@ func ReadKeys(dev blockdev.IO, l Label) (newest Keys, complete bool, err error) 
 			err = failed
 			continue
 		}
-		if read = append(read, k); k.Version > newest.Version {
+		read = append(read, k)
+		if k.Version > newest.Version {
 			newest = k
 		}
 	}

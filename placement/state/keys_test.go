@@ -38,11 +38,13 @@ func TestNamesAreHiddenOnceAllDisksHaveTheKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if c.storeKeys(0, 1, 2, 3, 4); c.m().Keys.Current() || c.m().HidesNames() || c.m().LeaderFormat() == topology.FormatKeys {
+	c.storeKeys(0, 1, 2, 3, 4)
+	if c.m().Keys.Current() || c.m().HidesNames() || c.m().LeaderFormat() == topology.FormatKeys {
 		t.Fatal("an online host lacks the keys, but they count as stored")
 	}
 	c.offline[5] = true
-	if c.pass(5 * time.Second); !c.m().Keys.Current() || !c.m().HidesNames() || c.m().MemberLevelMin() != topology.Level7 || c.m().HostLevelMin() != topology.Level7 {
+	c.pass(5 * time.Second)
+	if !c.m().Keys.Current() || !c.m().HidesNames() || c.m().MemberLevelMin() != topology.Level7 || c.m().HostLevelMin() != topology.Level7 {
 		t.Fatalf("an offline host holds the keys back, or version 6 is not ruled out: %+v", c.m().Keys)
 	}
 	first := c.m().Keys.Version
@@ -75,7 +77,8 @@ func TestAnOlderMapTakesTheKeysOfTheDisks(t *testing.T) {
 	if err := c.s.SetDiskKeys(c.now, 0, "other", testNames); !ashlar.Is(err, ashlar.Stale) || c.m().Keys.Sealed != "newer" {
 		t.Fatalf("the keys of the disks were replaced: %v", err)
 	}
-	if c.storeKeys(0, 1, 3, 4, 5); c.m().HidesNames() {
+	c.storeKeys(0, 1, 3, 4, 5)
+	if c.m().HidesNames() {
 		t.Fatal("names are hidden without their key")
 	}
 	if err := c.s.SetDiskKeys(c.now, 7, "newer", testNames); err != nil || !c.m().HidesNames() || c.m().Keys.Version != 7 {

@@ -134,7 +134,8 @@ func (s *site) kill(g *testGateway) {
 }
 
 func (s *site) setSecret(g *testGateway, secret string) {
-	if g.secret = secret; g.stop != nil {
+	g.secret = secret
+	if g.stop != nil {
 		g.SetSecret(s.t.Context(), Secret{Value: secret, RootAccessKey: "ADMIN"})
 	}
 }
@@ -173,7 +174,8 @@ func TestTheFirstWriteWaitsForTheDisks(t *testing.T) {
 		}
 		text = "https-ca " + key() + "\n" + text
 		s.gateways[0].write(t, text)
-		if time.Sleep(5 * time.Second); s.recovered("first secret") != text {
+		time.Sleep(5 * time.Second)
+		if s.recovered("first secret") != text {
 			t.Error("the disks lack the secret of the CA")
 		}
 	})
@@ -201,14 +203,17 @@ func TestAnUpgradeGetsTheKeysWithoutAPause(t *testing.T) {
 		s.edit(func(m *topology.Map) { m.Level = topology.Level6 })
 		g, began := s.gateways[0], time.Now()
 		s.start(g)
-		if noError(t, g.Check(t.Context())); time.Since(began) > 0 {
+		noError(t, g.Check(t.Context()))
+		if time.Since(began) > 0 {
 			t.Errorf("the first write has waited %v", time.Since(began))
 		}
-		if time.Sleep(time.Minute); s.maps().Keys.Version != 0 || g.Report().DiskKeysProblem != "" {
+		time.Sleep(time.Minute)
+		if s.maps().Keys.Version != 0 || g.Report().DiskKeysProblem != "" {
 			t.Fatalf("beside version 6: %+v, %+v", s.maps().Keys, g.Report())
 		}
 		s.edit(func(m *topology.Map) { m.Level = topology.Level7 })
-		if time.Sleep(2 * time.Second); s.recovered("first secret") != text {
+		time.Sleep(2 * time.Second)
+		if s.recovered("first secret") != text {
 			t.Error("the disks lack the keyring")
 		}
 	})
@@ -229,7 +234,8 @@ func TestANewKeyIsNotUsedBeforeTheDisksHaveIt(t *testing.T) {
 			t.Fatalf("it seals with %s; a named key: %v; %+v", used, err, g.Report())
 		}
 		s.edit(func(*topology.Map) { s.stuck = false })
-		if time.Sleep(10 * time.Second); g.Selects(store.SSES3, "") != "second" || g.Report().DiskKeysProblem != "" {
+		time.Sleep(10 * time.Second)
+		if g.Selects(store.SSES3, "") != "second" || g.Report().DiskKeysProblem != "" {
 			t.Errorf("afterwards: %+v", g.Report())
 		}
 	})
@@ -249,7 +255,8 @@ func TestAReplacedSecretOpensNothing(t *testing.T) {
 		s.kill(g)
 		s.setSecret(g, "third secret")
 		s.start(g)
-		if noError(t, g.Check(t.Context())); s.recovered("third secret") != text {
+		noError(t, g.Check(t.Context()))
+		if s.recovered("third secret") != text {
 			t.Error("when the restarted gateway is ready, the disks still need the old secret")
 		}
 	})
@@ -262,7 +269,8 @@ func TestASecretThatTheDisksLackIsReportedAtOnce(t *testing.T) {
 		s.start(g)
 		noError(t, g.Check(t.Context()))
 		s.edit(func(*topology.Map) { s.stuck = true })
-		if s.setSecret(g, "second secret"); g.Report().DiskKeysProblem == "" {
+		s.setSecret(g, "second secret")
+		if g.Report().DiskKeysProblem == "" {
 			t.Error("the gateway accepts the secret, and reports nothing")
 		}
 	})
@@ -278,12 +286,14 @@ func TestTheKeyringLeavesTheDisksAfterTheMoveToAKeyServer(t *testing.T) {
 		s.kill(g)
 		g.vault, _ = Parse([]byte(line(KindS3, "server")))
 		s.start(g)
-		if time.Sleep(time.Minute); s.recovered("first secret") != text {
+		time.Sleep(time.Minute)
+		if s.recovered("first secret") != text {
 			t.Fatal("data needs the keyring, but the disks have dropped it")
 		}
 		_, err := UpdateRoster(t.Context(), s.rows, func(r *Roster) error { r.Accepted[0].Unused = time.Now(); return nil })
 		noError(t, err)
-		if time.Sleep(time.Minute); s.sealed().HasKeyring || !bytes.Equal(s.sealed().NamesKey(t.Context(), nil, "", g.vault), s.maps().NamesKey()) {
+		time.Sleep(time.Minute)
+		if s.sealed().HasKeyring || !bytes.Equal(s.sealed().NamesKey(t.Context(), nil, "", g.vault), s.maps().NamesKey()) {
 			t.Error("want the disks to have no keyring, and the key server to open their names")
 		}
 	})
@@ -300,7 +310,8 @@ func TestAGatewayWithoutKeysStillRenewsTheSecret(t *testing.T) {
 		noError(t, err)
 		g.path, g.secret = "", "second secret"
 		s.start(g)
-		if time.Sleep(5 * time.Second); !bytes.Equal(s.sealed().NamesKey(t.Context(), nil, "second secret", nil), s.maps().NamesKey()) {
+		time.Sleep(5 * time.Second)
+		if !bytes.Equal(s.sealed().NamesKey(t.Context(), nil, "second secret", nil), s.maps().NamesKey()) {
 			t.Errorf("the new secret does not open the names: %+v", g.Report())
 		}
 	})
@@ -356,7 +367,8 @@ func testOlderKeyring(t *testing.T, firstRemoved bool) {
 			t.Fatalf("the disks have %q; the gateway reports %q", s.recovered("first secret"), problem)
 		}
 		g.write(t, first+second)
-		if time.Sleep(10 * time.Second); g.Report().DiskKeysProblem != "" {
+		time.Sleep(10 * time.Second)
+		if g.Report().DiskKeysProblem != "" {
 			t.Errorf("with the newer keyring: %+v", g.Report())
 		}
 	})
@@ -371,11 +383,13 @@ func TestGatewaysThatDifferDoNotTakeTurns(t *testing.T) {
 		noError(t, a.Check(t.Context()))
 		b.secret = "other secret"
 		s.start(b)
-		if time.Sleep(time.Minute); s.versions != 1 || !strings.Contains(b.Report().DiskKeysProblem, "another root key") {
+		time.Sleep(time.Minute)
+		if s.versions != 1 || !strings.Contains(b.Report().DiskKeysProblem, "another root key") {
 			t.Fatalf("%d versions; %+v", s.versions, b.Report())
 		}
 		s.kill(a)
-		if time.Sleep(5 * time.Second); s.recovered("other secret") != text || b.Report().DiskKeysProblem != "" {
+		time.Sleep(5 * time.Second)
+		if s.recovered("other secret") != text || b.Report().DiskKeysProblem != "" {
 			t.Errorf("the gateway that is left has not taken over: %+v", b.Report())
 		}
 	})
@@ -419,7 +433,8 @@ func TestRotationsWithKills(t *testing.T) {
 			}
 			s.edit(func(*topology.Map) { s.stuck = false })
 			for _, g := range s.gateways {
-				if g.write(t, text); g.stop == nil {
+				g.write(t, text)
+				if g.stop == nil {
 					s.start(g)
 				}
 				s.setSecret(g, "last secret")

@@ -20,7 +20,8 @@ func (r *Installer) recoveredKeyring(ctx context.Context, path string, sealed *r
 		if err != nil {
 			return nil, invalid("--keyring: %w", err)
 		}
-		if text = given; !onDisks || !sealed.HasMoreThan(ring) {
+		text = given
+		if !onDisks || !sealed.HasMoreThan(ring) {
 			return text, nil
 		}
 	case sealed == nil:
