@@ -148,9 +148,10 @@ func decisive(key []byte) bool {
 	return false
 }
 
-// MayRevoke reports whether the request can be one that revokes access, by what is known before it is read.
+// MayRevoke reports whether the request can be one that revokes access or deletes, by what is known before it is read.
 func (r *Record) MayRevoke() bool {
-	return r.revokes() || slices.Contains([]string{"admin:SetUserStatus", "admin:SetGroupStatus", "admin:UpdateServiceAccount"}, r.Action)
+	return r.revokes() || strings.HasPrefix(r.Action, "s3:Delete") ||
+		slices.Contains([]string{"s3:PutPublicAccessBlock", "admin:SetUserStatus", "admin:SetGroupStatus", "admin:UpdateServiceAccount"}, r.Action)
 }
 
 // revokes reports whether the change revokes access, which a full store must allow.

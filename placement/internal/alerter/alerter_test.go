@@ -66,6 +66,14 @@ func TestEveryCodeIsReportedAndResolved(t *testing.T) {
 	})
 }
 
+// It is only a note, but the audit log overflows while its job fails.
+func TestAFailingJobIsReported(t *testing.T) {
+	play(t, 1, func(c *cluster) {
+		c.raise(health.Code{Code: health.JobFailing, Subject: "gateway g1", Note: true, Summary: "It keeps failing: audit: no space."})
+		c.expect(15*minute, "NEW JOB_FAILING", "audit: no space")
+	})
+}
+
 func TestDeadRackIsOneMessage(t *testing.T) {
 	play(t, 1, func(c *cluster) {
 		var down, out []health.Code

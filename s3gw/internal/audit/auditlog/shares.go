@@ -52,7 +52,7 @@ func (l *Log) holdersOf(r *audit.Record, p purpose) []holder {
 	if strings.Contains(actor, ":assumed-role/") { // the caller chooses the name of a session
 		actor = actor[:strings.LastIndexByte(actor, '/')]
 	}
-	switch operator, root := r.Account != "" && r.Account == l.Operator, strings.HasSuffix(actor, ":root"); {
+	switch operator, root := r.Account != "" && r.Account == l.Operator, isRoot(r); {
 	case operator && root:
 		return nil
 	case operator, root: // the users of an account cannot keep its root from stopping them
@@ -124,6 +124,11 @@ func purposeOf(r *audit.Record) purpose {
 	return forChanges
 }
 
+// isRoot is not deceived by a user whose path or name ends like the ARN of a root.
+func isRoot(r *audit.Record) bool {
+	return strings.HasSuffix(r.Actor, ":root") && !strings.Contains(r.Actor, "/")
+}
+
 func isSignIn(r *audit.Record) bool {
 	return r.Action == "console:SignIn" || strings.HasPrefix(r.Action, "sts:")
 }
@@ -136,7 +141,7 @@ func (l *Log) Admit(r audit.Record) (*audit.Change, error) {
 		return audit.NewChange(r), nil
 	case !l.hasShare(&r, p):
 		return nil, s3.E(s3.SlowDown, "This user or account has used up its share of the audit log for "+string(p)+". Send fewer of them.")
-	case p == forChanges && r.Account != l.Operator && l.overflowing.Load():
+	case p == forChanges && r.Account != l.Operator && !isRoot(&r) && l.overflowing.Load(): // any change can be a root's way to stop a leak
 		return nil, s3.E(s3.SlowDown, "The audit log cannot move its records to its bucket. Try again later, or tell the operator.")
 	}
 	return audit.NewAdmittedChange(r), nil

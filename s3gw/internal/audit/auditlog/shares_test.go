@@ -100,12 +100,17 @@ func TestTenantsWaitWhileRecordsCannotLeave(t *testing.T) {
 			g.flood("operator", "root", "s3:PutBucketPolicy")
 		}
 		time.Sleep(time.Minute)
-		if g.send("1", "root", "s3:PutBucketPolicy") || !g.send("1", "root", "iam:DeleteAccessKey") || !g.send("operator", "user/ann", "s3:PutBucketPolicy") {
-			w.Error("want only a tenant's ordinary changes rejected")
+		if g.send("1", "user/ann", "s3:PutBucketPolicy") || !g.send("1", "root", "iam:PutRolePolicy") || !g.send("operator", "user/ann", "s3:PutBucketPolicy") {
+			w.Error("want only the ordinary changes of a tenant's users rejected")
+		}
+		for _, action := range []string{"iam:DeleteAccessKey", "s3:DeleteBucket", "s3:PutPublicAccessBlock"} {
+			if !g.send("1", "user/ann", action) {
+				w.Errorf("%s is rejected", action)
+			}
 		}
 		w.bucketDown.Store(false)
 		w.pacer.Idle(time.Hour)
-		if !g.send("1", "root", "s3:PutBucketPolicy") || g.intact().First != 1 {
+		if !g.send("1", "user/ann", "s3:PutBucketPolicy") || g.intact().First != 1 {
 			w.Errorf("afterwards, a tenant is rejected, or the log begins at %d", g.intact().First)
 		}
 	})
