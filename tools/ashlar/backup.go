@@ -204,9 +204,9 @@ metadata directories are kept. Access keys and certificates that were revoked si
 stay revoked.` + backupURLHelp,
 		Args: exactArgs(1, "a backup"),
 	}
-	keyring := cmd.Flags().String("keyring", "", "the cluster's keyring, which a backup of version 6 needs (default: that of gateway.toml)")
+	run := restoreFlags(cmd)
 	return onQuorum(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, args []string) error {
-		err := restore(ctx, cmd, q, args[0], *keyring, func() error {
+		err := restore(ctx, cmd, q, args[0], run, func() error {
 			_, err := fmt.Fprintln(cmd.ErrOrStderr(), "The quorum has the cluster map. Start the daemons: the restore continues when they have joined.")
 			return err
 		})
@@ -217,10 +217,16 @@ stay revoked.` + backupURLHelp,
 	})
 }
 
-func restore(ctx context.Context, cmd *cobra.Command, q *connect.Quorum, path, keyring string, startDaemons func() error) error {
+func restoreFlags(cmd *cobra.Command) *local.Recovery {
+	run := &local.Recovery{}
+	cmd.Flags().StringVar(&run.KeyringFile, "keyring", "", "the cluster's keyring, which a backup of version 6 needs (default: that of gateway.toml)")
+	cmd.Flags().BoolVar(&run.AcceptMissingKeys, "accept-missing-keys", false, "continue although the keyring does not open the journal, so that revoked keys can return")
+	return run
+}
+
+func restore(ctx context.Context, cmd *cobra.Command, q *connect.Quorum, path string, run *local.Recovery, startDaemons func() error) error {
 	q.Follow(ctx)
 	bar := progress(cmd)
-	run := &local.Recovery{KeyringFile: keyring}
 	run.Place, run.Hosts, run.Out = q.Client, q.Hosts, bar
 	run.StartHosts = func() error { bar.Clear(); return startDaemons() }
 	info, err := run.Restore(ctx, func() (io.ReadCloser, error) { return backupfile.Open(ctx, path, bar) })

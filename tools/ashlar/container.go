@@ -222,6 +222,7 @@ neither asks nor backs up the present state. If a restore is interrupted, run it
 	addYes(cmd)
 	withoutUndo := cmd.Flags().Bool("accept-data-loss", false, "accept the loss of the present state, and do not back it up first")
 	moved := cmd.Flags().Bool("accept-moved-data", false, "restore a backup from before a change of hosts or disks, although objects may be unreadable")
+	run := restoreFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		path := args[0]
 		if path == "-" {
@@ -239,7 +240,7 @@ neither asks nor backs up the present state. If a restore is interrupted, run it
 				return err
 			}
 			defer q.Close()
-			return restore(ctx, cmd, q, path, "", startDaemons)
+			return restore(ctx, cmd, q, path, run, startDaemons)
 		}
 		steps.Confirm = func(question string) error {
 			if err := say(cmd, "%s\n", question); err != nil || saidYes(cmd) {

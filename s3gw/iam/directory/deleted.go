@@ -28,6 +28,19 @@ func forgottenKeyRow(id string) []byte {
 	return deletedKeyRow(fmt.Sprintf(" %x", sum[:2]))
 }
 
+func isForgottenKeyRow(key string) bool {
+	return strings.HasPrefix(key, string(deletedKeyRow(" "))) && !strings.HasPrefix(key, string(revokedPrefix))
+}
+
+// forget always changes the row, so that a restore can tell whether that has happened since its backup.
+func (ch *change) forget(id string) error {
+	was := &DeletedKey{}
+	if _, err := ch.read(forgottenKeyRow(id), was); unlessCorrupt(err) != nil {
+		return err
+	}
+	return ch.put(forgottenKeyRow(id), &DeletedKey{Format: format, SecretNs: max(ch.d.clock().UnixNano(), was.SecretNs+1)})
+}
+
 // mayBeDeleted is false only if no access key with this id was deleted.
 func (ch *change) mayBeDeleted(id string) (bool, error) {
 	deleted, err := ch.read(deletedKeyRow(id), &DeletedKey{})
@@ -58,7 +71,7 @@ func (ch *change) deleteUserKey(a *iam.Account, p *Principal, id string, moves b
 	if len(p.DeletedKeys) > deletedKeysMax {
 		ch.drop(deletedKeyRow(p.DeletedKeys[0]))
 		ch.drop(revokedRow(a, p.DeletedKeys[0]))
-		if err := ch.put(forgottenKeyRow(p.DeletedKeys[0]), &DeletedKey{Format: format}); err != nil {
+		if err := ch.forget(p.DeletedKeys[0]); err != nil {
 			return err
 		}
 		p.DeletedKeys = p.DeletedKeys[1:]

@@ -160,7 +160,7 @@ func (d *Directory) SetKeyWithOrigin(ctx context.Context, a *iam.Account, user, 
 		}
 		d.switchKey(k, active)
 		if origin != "" {
-			k.Revoked = revoked
+			k.setRevoked(revoked)
 		}
 		k.Origin = cmp.Or(origin, k.Origin)
 		stored = k
@@ -179,7 +179,8 @@ func (d *Directory) switchKey(k *AccessKey, active bool) {
 	if !k.Active && active && (k.Deactivations > 0 || k.ActivatedS != 0) { // a key that was imported as inactive has not ended here
 		k.ActivatedS = d.nextSecond()
 	}
-	k.Active, k.Revoked = active, !active
+	k.Active = active
+	k.setRevoked(!active)
 }
 
 // nextSecond is the time of an activation. Signatures are dated in whole seconds, so one of the

@@ -329,10 +329,12 @@ func (g *merging) mergeKey() (conflict string, err error) {
 	}
 	ended := !theirs.Active || theirs.Deactivations > ours.Deactivations || theirs.CreatedNs > ours.CreatedNs ||
 		theirs.ExpiresS != 0 && (ours.ExpiresS == 0 || theirs.ExpiresS < ours.ExpiresS)
-	if !ended || !ours.Active {
+	revoked := theirs.IsRevoked() || theirs.secretSince() > ours.secretSince()
+	if !ended || ours.IsRevoked() || !ours.Active && !revoked {
 		return g.notTaken(), nil
 	}
-	ours.Active, ours.Deactivations = false, max(ours.Deactivations+1, theirs.Deactivations)
+	g.d.switchKey(ours, false)
+	ours.Deactivations = max(ours.Deactivations, theirs.Deactivations)
 	return "the former primary deactivated, replaced or limited it, so it is inactive", g.put(g.theirs.Key, ours)
 }
 

@@ -637,8 +637,9 @@ type AccessKey struct {
 	Description   string       `protobuf:"bytes,17,opt,name=description,proto3" json:"description,omitempty"`                                  // likewise
 	Root          *RootKey     `protobuf:"bytes,18,opt,name=root,proto3" json:"root,omitempty"`                                                // of a service account of a root; older releases keep it likewise, and ignore it
 	// See revoked.go. Older releases keep these likewise.
-	Revoked       bool  `protobuf:"varint,19,opt,name=revoked,proto3" json:"revoked,omitempty"`                   // if it is inactive: a person has decided that, and not the program that manages it
-	SecretNs      int64 `protobuf:"varint,20,opt,name=secret_ns,json=secretNs,proto3" json:"secret_ns,omitempty"` // when it got this secret; 0: created_ns
+	Revoked       bool   `protobuf:"varint,19,opt,name=revoked,proto3" json:"revoked,omitempty"`                   // if it is inactive: a person has decided that, and not the program that manages it
+	SecretNs      int64  `protobuf:"varint,20,opt,name=secret_ns,json=secretNs,proto3" json:"secret_ns,omitempty"` // when it got this secret; 0: created_ns
+	Paused        uint64 `protobuf:"varint,21,opt,name=paused,proto3" json:"paused,omitempty"`                     // deactivations + 1 when its program last deactivated it; an older release outdates this by counting
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -813,6 +814,13 @@ func (x *AccessKey) GetSecretNs() int64 {
 	return 0
 }
 
+func (x *AccessKey) GetPaused() uint64 {
+	if x != nil {
+		return x.Paused
+	}
+	return 0
+}
+
 // RootKey is the root key that a service account belongs to. See rootaccounts.go.
 type RootKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -966,7 +974,7 @@ type DeletedKey struct {
 	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
 	Account       string                 `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`                    // the id as it stands in ARNs; after a restore, the canonical one of a configured account
 	Holder        string                 `protobuf:"bytes,3,opt,name=holder,proto3" json:"holder,omitempty"`                      // the ARN of the user or root
-	SecretNs      int64                  `protobuf:"varint,4,opt,name=secret_ns,json=secretNs,proto3" json:"secret_ns,omitempty"` // that of the AccessKey; 0: an older release has deleted it
+	SecretNs      int64                  `protobuf:"varint,4,opt,name=secret_ns,json=secretNs,proto3" json:"secret_ns,omitempty"` // that of the AccessKey; 0: an older release has deleted it. In a forgotten key's row: when that was last written
 	Remembered    bool                   `protobuf:"varint,5,opt,name=remembered,proto3" json:"remembered,omitempty"`             // RevokedSecrets has its secret, unless that was not revoked
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1462,7 +1470,7 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1d\n" +
 	"\n" +
-	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"\x80\x05\n" +
+	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"\x98\x05\n" +
 	"\tAccessKey\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\fR\aaccount\x12\x12\n" +
@@ -1486,7 +1494,8 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\vdescription\x18\x11 \x01(\tR\vdescription\x12-\n" +
 	"\x04root\x18\x12 \x01(\v2\x19.ashlar.directory.RootKeyR\x04root\x12\x18\n" +
 	"\arevoked\x18\x13 \x01(\bR\arevoked\x12\x1b\n" +
-	"\tsecret_ns\x18\x14 \x01(\x03R\bsecretNs\"T\n" +
+	"\tsecret_ns\x18\x14 \x01(\x03R\bsecretNs\x12\x16\n" +
+	"\x06paused\x18\x15 \x01(\x04R\x06paused\"T\n" +
 	"\aRootKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1f\n" +

@@ -52,8 +52,9 @@ func Carried(ctx context.Context, restored meta.Store, run ashlar.ID) (bool, err
 }
 
 // CarryOver repeats the revocations in the restored rows, and describes each to report. It can be repeated.
-func (r Revocations) CarryOver(ctx context.Context, restored meta.Store, run ashlar.ID, report func(string)) error {
-	c := &carrying{New(restored, nil, Options{}).ForRemoval(), r, report}
+// complete says that r has seen all of the present state.
+func (r Revocations) CarryOver(ctx context.Context, restored meta.Store, run ashlar.ID, complete bool, report func(string)) error {
+	c := &carrying{New(restored, nil, Options{}).ForRemoval(), r, complete, report}
 	err := c.commit(ctx, func(ch *change) (string, error) {
 		ch.txn.Puts = append(ch.txn.Puts, meta.Put{Key: carriedRow(), Value: run[:]})
 		return "", nil
@@ -63,18 +64,23 @@ func (r Revocations) CarryOver(ctx context.Context, restored meta.Store, run ash
 	}
 	keys := slices.Sorted(maps.Keys(r))
 	identities, _ := slices.BinarySearch(keys, string(rune(row.KindIdentity)))
-	for some := range slices.Chunk(keys[:identities], carriedRows) {
-		if err := c.copyDeleted(ctx, some); err != nil {
-			return err
-		}
+	if err := c.copyDeleted(ctx, slices.DeleteFunc(slices.Clone(keys[:identities]), isForgottenKeyRow)); err != nil {
+		return err
 	}
 	err = c.d.pages(ctx, accessKeyRow(""), nil, func(restored *meta.Row) (bool, error) {
 		k, id := &AccessKey{}, string(restored.Key[2:])
-		if decode(restored, k) != nil || !c.ended(id, k) && !c.narrow(id, k) { // a damaged key works nowhere
+		if decode(restored, k) != nil { // a damaged key works nowhere
 			return true, nil
 		}
-		return true, c.commit(ctx, func(ch *change) (string, error) { return c.key(ch, id) })
+		f, err := c.fateOf(ctx, id, k)
+		if err != nil || f == kept && !c.narrow(id, k) {
+			return true, err
+		}
+		return true, c.commit(ctx, func(ch *change) (string, error) { return c.key(ch, id, f) })
 	})
+	if err == nil { // only now, because fateOfMissing compares them with those of the backup
+		err = c.copyDeleted(ctx, slices.DeleteFunc(slices.Clone(keys[:identities]), func(key string) bool { return !isForgottenKeyRow(key) }))
+	}
 	for i := identities; i < len(keys) && err == nil; i++ {
 		err = c.status(ctx, []byte(keys[i]))
 	}
@@ -82,9 +88,10 @@ func (r Revocations) CarryOver(ctx context.Context, restored meta.Store, run ash
 }
 
 type carrying struct {
-	d       *Directory
-	present Revocations
-	report  func(string)
+	d        *Directory
+	present  Revocations
+	complete bool
+	report   func(string)
 }
 
 // commit reports what fn returns, unless that is empty. It skips damaged rows.
@@ -102,6 +109,15 @@ func (c *carrying) commit(ctx context.Context, fn func(*change) (string, error))
 }
 
 func (c *carrying) copyDeleted(ctx context.Context, keys []string) error {
+	for some := range slices.Chunk(keys, carriedRows) {
+		if err := c.copyAtOnce(ctx, some); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *carrying) copyAtOnce(ctx context.Context, keys []string) error {
 	return c.commit(ctx, func(ch *change) (string, error) {
 		for _, key := range keys {
 			ours, err := ch.readRow([]byte(key))
@@ -116,48 +132,100 @@ func (c *carrying) copyDeleted(ctx context.Context, keys []string) error {
 	})
 }
 
-// ended reports whether a restored key was deleted or got another secret.
-func (c *carrying) ended(id string, k *AccessKey) bool {
+// fate is what the present state says about the secret of a restored key.
+type fate int
+
+const (
+	kept fate = iota
+	// doubtful keys are only deactivated, because deleting one would lose a secret that may be in use.
+	doubtful
+	ended // deleted, or replaced by another
+)
+
+// sameSecret reports whether now is known to be k with the same secret. Version 6 dates any replacement like
+// a new secret, also one of only the policy. But a new secret changes the key's history.
+func sameSecret(now, k *AccessKey) bool {
+	return now.secretSince() == k.secretSince() || now.SecretNs == 0 && now.CreatedNs > k.secretSince() &&
+		k.Imported() && now.UserId == k.UserId && now.ActivatedS == k.ActivatedS && slices.Equal(now.FormerSecrets, k.FormerSecrets)
+}
+
+func (c *carrying) fateOf(ctx context.Context, id string, k *AccessKey) (fate, error) {
 	now, deleted := &AccessKey{}, &DeletedKey{}
-	switch live := c.present.get(accessKeyRow(id), now); {
-	case live && now.secretSince() >= k.secretSince():
-		return now.secretSince() > k.secretSince()
-	case c.present.get(deletedKeyRow(id), deleted):
-		return deleted.SecretNs == 0 || deleted.SecretNs >= k.secretSince()
+	live := c.present.get(accessKeyRow(id), now)
+	replaced, wasDeleted := live && now.secretSince() > k.secretSince(), c.present.get(deletedKeyRow(id), deleted)
+	switch {
+	case live && sameSecret(now, k):
+		return kept, nil
+	case replaced && now.SecretNs == 0: // by version 6, which remembered no secret
+		return doubtful, nil
+	case replaced:
+		return ended, nil
+	case wasDeleted && deleted.SecretNs == 0 && k.Imported() && k.ActivatedS != 0: // it may be newer than that deletion
+		return doubtful, nil
+	case wasDeleted && (deleted.SecretNs == 0 || deleted.SecretNs >= k.secretSince()):
+		return ended, nil
+	case wasDeleted, live, k.Imported(), !c.complete:
+		return kept, nil
 	}
-	return !k.Imported() && c.present.get(forgottenKeyRow(id), deleted)
+	return c.fateOfMissing(ctx, id, k)
+}
+
+// fateOfMissing decides about a generated key of which the present state has no row. It was forgotten, or an earlier
+// restore has dropped it. Other ids share its row of a forgotten key, so only a change of that since the backup counts.
+func (c *carrying) fateOfMissing(ctx context.Context, id string, k *AccessKey) (fate, error) {
+	now, was, holder := &DeletedKey{}, &DeletedKey{}, &Principal{}
+	if k.User == "" || !c.present.get(forgottenKeyRow(id), now) {
+		return kept, nil
+	}
+	version, err := c.d.get(ctx, forgottenKeyRow(id), was)
+	changed := version == 0 || now.SecretNs > was.SecretNs
+	if now.SecretNs == 0 && !changed { // version 6 writes no time
+		changed = !c.present.get(holderRow(k), holder) || len(holder.DeletedKeys) >= deletedKeysMax
+	}
+	if changed {
+		return doubtful, unlessCorrupt(err)
+	}
+	return kept, unlessCorrupt(err)
 }
 
 // narrow gives a restored key its later deactivations and its earlier expiration. It reports whether that changes it.
 func (c *carrying) narrow(id string, k *AccessKey) (changed bool) {
 	now := &AccessKey{}
-	if !c.present.get(accessKeyRow(id), now) || now.secretSince() != k.secretSince() {
+	if !c.present.get(accessKeyRow(id), now) || !sameSecret(now, k) {
 		return false
 	}
+	revoked := k.IsRevoked()
 	if now.Deactivations > k.Deactivations || now.ActivatedS > k.ActivatedS { // so that ended sessions and URLs stay so
 		k.Deactivations, k.ActivatedS, changed = max(k.Deactivations, now.Deactivations), max(k.ActivatedS, now.ActivatedS), true
 	}
-	if k.Active && !now.Active || now.IsRevoked() && !k.IsRevoked() {
-		k.Active, k.Revoked, changed = false, now.Revoked, true
+	if k.Active && !now.Active || now.IsRevoked() && !revoked {
+		k.Active, changed = false, true
 	}
+	k.setRevoked(revoked || now.IsRevoked())
 	if now.ExpiresS != 0 && (k.ExpiresS == 0 || now.ExpiresS < k.ExpiresS) {
 		k.ExpiresS, changed = now.ExpiresS, true
 	}
 	return changed
 }
 
-func (c *carrying) key(ch *change, id string) (string, error) {
+func (c *carrying) key(ch *change, id string, f fate) (done string, err error) {
 	k := &AccessKey{}
 	if there, err := ch.read(accessKeyRow(id), k); err != nil || !there {
 		return "", err
 	}
-	if c.ended(id, k) {
+	switch wasActive := k.Active; f {
+	case ended:
 		return c.deleteKey(ch, id, k)
-	}
-	done, wasActive := "", k.Active
-	c.narrow(id, k)
-	if wasActive && !k.Active {
-		done = fmt.Sprintf("%s stays inactive.", describeKey(id, k))
+	case doubtful:
+		c.d.switchKey(k, false)
+		if wasActive {
+			done = describeKey(id, k) + " is inactive, because it may have been deleted or got another secret after the backup. If not, run `ashlar key activate`."
+		}
+	case kept:
+		c.narrow(id, k)
+		if wasActive && !k.Active {
+			done = describeKey(id, k) + " stays inactive."
+		}
 	}
 	return done, ch.put(accessKeyRow(id), k)
 }
@@ -175,7 +243,7 @@ func (c *carrying) deleteKey(ch *change, id string, k *AccessKey) (done string, 
 	done = describeKey(id, k) + " stays deleted."
 	if now := new(AccessKey); c.present.get(accessKeyRow(id), now) {
 		done = describeKey(id, k) + " is deleted, because it got another secret after the backup: create it again with that."
-		if err := c.bury(ch, id, k, now.SecretNs != 0); err != nil { // version 6 remembered no secret
+		if err := c.bury(ch, id, k, true); err != nil {
 			return "", err
 		}
 	}

@@ -64,8 +64,23 @@ func (r *RevokedSecrets) add(digests ...uint32) (changed bool) {
 // secretSince identifies the key's secret without revealing it. It grows with each new secret of an id.
 func (k *AccessKey) secretSince() int64 { return cmp.Or(k.GetSecretNs(), k.GetCreatedNs()) }
 
-// IsRevoked reports whether the key is inactive by a person's decision.
-func (k *AccessKey) IsRevoked() bool { return k.GetRevoked() && !k.Active }
+// IsRevoked reports whether the key is inactive, and not known to be so by its program's decision. Older
+// releases do not say who has deactivated a key.
+func (k *AccessKey) IsRevoked() bool {
+	if k == nil || k.Active {
+		return false
+	}
+	createdInactive := k.Origin != "" && k.Deactivations == 0 && k.ActivatedS == 0
+	return k.Revoked || !createdInactive && k.Paused != k.Deactivations+1
+}
+
+// setRevoked records whose decision it is if the key is inactive. Call it after any change of Deactivations.
+func (k *AccessKey) setRevoked(revoked bool) {
+	k.Revoked, k.Paused = revoked, 0
+	if !revoked && !k.Active {
+		k.Paused = k.Deactivations + 1
+	}
+}
 
 // revokeSecret remembers a secret that leaves its key.
 func (ch *change) revokeSecret(a *iam.Account, id, secret string) error {
@@ -100,14 +115,16 @@ func (ch *change) succeed(a *iam.Account, stored, k *AccessKey, given ImportedKe
 	case err != nil:
 		return err
 	case same:
-		k.SecretNs, k.Revoked = stored.secretSince(), stored.IsRevoked()
+		k.SecretNs = stored.secretSince()
+		k.setRevoked(stored.IsRevoked())
 		return nil
 	}
 	deleted := &DeletedKey{}
 	if _, err := ch.read(deletedKeyRow(given.ID), deleted); err != nil {
 		return err
 	}
-	k.SecretNs, k.Revoked = max(k.CreatedNs, stored.secretSince()+1, deleted.SecretNs+1), false // clocks can differ
+	k.SecretNs = max(k.CreatedNs, stored.secretSince()+1, deleted.SecretNs+1) // clocks can differ
+	k.setRevoked(false)
 	if stored.Secret == nil || given.undoes {
 		return nil
 	}
@@ -161,7 +178,7 @@ func errIfRevoked(revoked bool, id string) error {
 }
 
 func errDeactivated(id string) error {
-	return s3.E(s3.AccessKeyRevoked, "The access key "+id+" was deactivated by hand. Give it a new secret, or activate it with `ashlar key activate`.")
+	return s3.E(s3.AccessKeyRevoked, "The access key "+id+" was deactivated by hand or before version 7. Give it a new secret, or activate it with `ashlar key activate`.")
 }
 
 // addDeleted adds to a row below deletedKeyRow what another state of it says. Either may be nil.

@@ -37,7 +37,7 @@ func (w *world) restore(t *testing.T, backup []meta.Row) (report []string) {
 		if begun, err := Carried(t.Context(), w.meta, run); err != nil || begun != again {
 			t.Fatalf("Carried says %t: %v", begun, err)
 		}
-		must(t, present.CarryOver(t.Context(), w.meta, run, func(line string) { report = append(report, line) }))
+		must(t, present.CarryOver(t.Context(), w.meta, run, true, func(line string) { report = append(report, line) }))
 	}
 	w.one = New(w.meta, w.one.Static, Options{Clock: w.one.clock, Sleep: w.pass})
 	return report

@@ -14,6 +14,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/backup"
+	"ashlar/daemon/meta/journal"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/tools/internal/recovery/journalread"
@@ -44,11 +45,9 @@ func (r revocations) carryOver(ctx context.Context, rows meta.Store, run ashlar.
 	if err := r.awaitIndexes(ctx); err != nil {
 		return err
 	}
-	if err := r.unlock(ctx, r.Place.Map()); errors.As(err, new(Refusal)) { // only a backup of version 6 lacks the key
-		return errors.New("they are in the encrypted journal, and neither the keyring nor the root secret of this server opens it. " +
-			"Name the cluster's keyring with --keyring; `ashlar keyring recover` gets it from the data disks")
-	} else if err != nil {
-		return err
+	// Only a backup of version 6 lacks the key. If none is found, the journal shows whether one is needed.
+	if err := r.unlock(ctx, r.Place.Map()); err != nil && !errors.As(err, new(Refusal)) {
+		r.say("Warning: %v.", err)
 	}
 	disks, err := r.running(ctx, r.Place.Map())
 	if err != nil {
@@ -57,21 +56,19 @@ func (r revocations) carryOver(ctx context.Context, rows meta.Store, run ashlar.
 	set := r.newSet()
 	add(set, disks)
 	newest, err := r.revokeCertificates(ctx, set, run, info)
-	if err != nil {
+	if err != nil && !errors.Is(err, journal.ErrNoKey) {
 		return err
 	}
-	present, complete, err := readRevocations(ctx, set)
-	if err != nil {
-		return err
-	}
-	if err := cmp.Or(r.failed.check(), set.MissingKey()); err != nil { // either has been taken for damage
+	present, complete, err := r.readOpened(ctx, set)
+	if err := cmp.Or(err, r.failed.check()); err != nil { // a failure has been taken for damage
 		return err
 	}
 	unread := slices.ContainsFunc(disks, func(d Disk) bool { return len(d.undescribed) > 0 })
-	if _, groups := missing(newest, idsOf(disks)); groups > 0 || unread || !complete {
+	if _, groups := missing(cmp.Or(newest, info.Map), idsOf(disks)); groups > 0 || unread || !complete {
+		complete = false
 		r.say("Warning: the journal on the disks is incomplete, so revocations since the backup may be missing from it. Repeat them.")
 	}
-	return present.CarryOver(ctx, rows, run, func(done string) { r.say("%s", done) })
+	return present.CarryOver(ctx, rows, run, complete, func(done string) { r.say("%s", done) })
 }
 
 // revokeCertificates gives the quorum the revocations and the names key of the cluster maps in the journal. It returns
@@ -106,6 +103,20 @@ func (r revocations) revokeCertificates(ctx context.Context, set *journalread.Se
 		return newest, nil
 	}
 	return newest, r.Place.Restore(ctx, info.ID, run, info.Created, amended)
+}
+
+// readOpened is readRevocations, but leaves out what no key opens if the operator has accepted that.
+func (r revocations) readOpened(ctx context.Context, set *journalread.Set) (present directory.Revocations, complete bool, err error) {
+	present, complete, err = readRevocations(ctx, set)
+	switch {
+	case err != nil && !errors.Is(err, journal.ErrNoKey), err == nil && set.MissingKey() == nil:
+		return present, complete, err
+	case !r.AcceptMissingKeys:
+		return nil, false, errors.New("they are in the encrypted journal, and neither the keyring nor the root secret of this server opens it. " +
+			"Name the cluster's keyring with --keyring; `ashlar keyring recover` gets it from the data disks. " +
+			"If it is lost, pass --accept-missing-keys, and repeat the revocations afterwards")
+	}
+	return present, false, nil
 }
 
 // readRevocations reads shard 0. Without a usable checkpoint, it takes the changes that are left.

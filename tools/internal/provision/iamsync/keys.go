@@ -14,7 +14,7 @@ var (
 	ErrNoSecret = errors.New("creating or changing it needs its secret")
 )
 
-var errDeactivated = errors.New("it was deactivated by hand: give it a new secret, or activate it with `ashlar key activate`")
+var errDeactivated = errors.New("it was deactivated by hand or before version 7: give it a new secret, or activate it with `ashlar key activate`")
 
 // keyPlan plans the steps for one access key.
 type keyPlan struct {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -93,5 +94,43 @@ func TestARestoreBringsNoRevokedKeyBack(t *testing.T) {
 		check()
 		h.restoreFrom(stream)
 		check()
+	})
+}
+
+// The backup is from before the journal was encrypted, and that key is lost.
+func TestARestoreWithoutTheJournalsKeyNeedsConsent(t *testing.T) {
+	runHistories(t, threeHosts, func(h *histories) {
+		stream := h.createBackup()
+		h.beginHidingNames()
+		h.write("patient", 3)
+		_, err := h.operator.Revoke(h.ctx, wire.RoleGateway, "stolen")
+		must(err)
+		accounts, err := iam.NewStatic(iam.KeyConfig{}, nil)
+		must(err)
+		users := directory.New(client.NewMeta(h.operator.Map, h.operatorsHosts.Shards), accounts, directory.Options{})
+		_, err = users.CreateTenant(h.ctx, &directory.Tenant{Name: "lab"})
+		must(err)
+		h.wait(2 * health.JournalLagMax)
+		h.change(func() { h.keysOffered = false })
+
+		h.eraseQuorum()
+		h.elect()
+		h.startOperator()
+		time.Sleep(time.Second)
+		open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(stream)), nil }
+		var out strings.Builder
+		run := &recovery.Run{Place: h.operator, Hosts: h.operatorsHosts, Out: &out, StartHosts: func() error {
+			for _, one := range h.hosts {
+				h.start(one)
+			}
+			return nil
+		}}
+		if _, err := run.RestoreBackup(h.ctx, open); err == nil || !strings.Contains(err.Error(), "--accept-missing-keys") {
+			t.Errorf("without consent: %v", err)
+		}
+		run.StartHosts, run.AcceptMissingKeys = func() error { return nil }, true
+		if _, err := run.RestoreBackup(h.ctx, open); err != nil || !strings.Contains(out.String(), "Repeat them") {
+			t.Errorf("with consent: %v\n%s", err, &out)
+		}
 	})
 }
