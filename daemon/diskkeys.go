@@ -37,6 +37,9 @@ func (d *disks) readKeys(s *slot, disk *diskmgr.Disk) {
 
 // keepKeys gives a disk the keys of the cluster map. It never replaces newer ones.
 func (d *disks) keepKeys(s *slot, disk *diskmgr.Disk) {
+	if d.maps == nil {
+		return
+	}
 	m := d.maps()
 	if m == nil || m.Keys.Version == 0 || s.out != diskstate.Healthy {
 		return

@@ -19,7 +19,7 @@ func sample() *topology.Map {
 	since := time.Unix(1_700_000_000, 42).UTC()
 	return &topology.Map{
 		Cluster: ashlar.ClusterID{1, 2}, Name: "prod", Epoch: 7, Generation: 9, Revised: 6, CheckDue: true,
-		LostShard: 3, PartitionClosed: true,
+		LostShard: 3, PartitionClosed: true, Keys: topology.DiskKeys{Version: 2, Sealed: "sealed", Stored: 1, Names: "\xff"},
 		Inherited: topology.Counters{Groups: 1, NextReplica: 2, Moved: 3, Revised: 4}, LevelSince: 5, Stored: topology.StoresAccounts, NextHost: 3, NextReplica: 4, PartitionsMove: true, PartitionsMoved: true, Level: topology.Level3,
 		Settings: topology.Settings{
 			Large: ashlar.Code{K: 8, M: 4}, Small: ashlar.Code{K: 1, M: 2}, SmallMax: 1 << 20, StripeBytes: 16 << 20,
