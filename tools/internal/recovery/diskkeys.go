@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta/journal"
 	"ashlar/diskmgr"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/keyring"
@@ -116,5 +117,10 @@ func (r *Run) unlock(ctx context.Context, m *topology.Map) (err error) {
 	if found.HasKeyring {
 		next = "Run `ashlar keyring recover`, which needs the root secret, or name the cluster's keyring with --keyring"
 	}
-	return reject("nothing was changed, because the metadata on the data disks is encrypted, %s, and no root secret of this server opens it.\n%s", have, next)
+	return lockedError{reject("nothing was changed, because the metadata on the data disks is encrypted, %s, and no root secret of this server opens it.\n%s", have, next)}
 }
+
+// lockedError is a Refusal that is also journal.ErrNoKey.
+type lockedError struct{ error }
+
+func (e lockedError) Unwrap() []error { return []error{e.error, journal.ErrNoKey} }

@@ -30,8 +30,8 @@ var seedsWithNames = []uint64{
 	510467, 510682, 510736, 285604986, 651440003,
 }
 
-// simulatedKeys is what the gateways would create. Nothing here opens Sealed.
-var simulatedKeys = topology.DiskKeys{Sealed: "the sealed keys", Names: "a names key of exactly 32 bytes."}
+// simulatedKeys is what the gateways would create. Nothing opens its Sealed.
+var simulatedKeys = topology.DiskKeys{Sealed: `{"format":1}`, Names: "a names key of exactly 32 bytes."}
 
 // hiding is the state of a run with hidden names. world.mu guards it.
 type hiding struct {
