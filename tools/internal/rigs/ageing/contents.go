@@ -8,9 +8,12 @@ import (
 	"slices"
 
 	"ashlar"
+	pieces "ashlar/daemon/piece"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/label"
+	"ashlar/placement/topology"
+	"ashlar/segment"
 	"ashlar/segment/format"
 )
 
@@ -74,6 +77,16 @@ type contents struct {
 	flushes     int
 	lastBatch   int    // the last flush that had a record
 	buffer      []byte // of flushed
+	// cluster has the key of encrypted owners.
+	cluster *topology.Map
+	owners  pieces.Owners
+}
+
+// Follow gives the drive of an encrypted store the cluster map, with which it reads the owners of its pieces.
+func (d *Drive) Follow(m *topology.Map) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.contents.cluster = m
 }
 
 func (c *contents) has(r *record) bool { return c.newest[r.id()] == r }
@@ -152,6 +165,9 @@ func (c *contents) beginSegment(h format.Header, segment span) {
 
 // add enters the record that begins p, which is at off on the drive.
 func (c *contents) add(head format.Record, p []byte, off int64) {
+	if head.NamesKey != 0 {
+		head.Owner, _ = c.owners.Of(c.cluster, &segment.Record{Key: segment.Key{Stripe: head.Stripe}, Owner: head.Owner, NamesKey: head.NamesKey})
+	}
 	r := &record{Record: head, flush: c.flushes, head: span{off, off + int64(head.HeadBytes())}}
 	c.lastFlush[r.Generation], c.lastBatch = r.flush, r.flush
 	life := format.Life{Disk: c.disk, Generation: r.Generation, Salt: r.Salt}

@@ -120,6 +120,15 @@ func (c *loopCluster) Install(drives []*ageing.Drive) error {
 	}
 	c.client = clustertest.S3Client(c.t, c.cluster.S3(), c.cfg)
 	clustertest.MakeBucket(c.t, c.client)
+	devtest.Eventually(c.t, time.Minute, func() error {
+		if !c.cluster.Map().HidesNames() {
+			return errors.New("the cluster map has no names key")
+		}
+		return nil
+	})
+	for _, d := range drives {
+		d.Follow(c.cluster.Map())
+	}
 	return nil
 }
 
@@ -180,6 +189,9 @@ func (c *loopCluster) Scrape(server int) error {
 }
 
 func (c *loopCluster) Plug(d *ageing.Drive) error {
+	if c.cluster != nil {
+		d.Follow(c.cluster.Map())
+	}
 	device := c.rig.Disk(d.Number)
 	device.BackWith(d)
 	c.plugs++

@@ -162,7 +162,8 @@ func TestQuorumFromOneMemberAndFromTheHosts(t *testing.T) {
 
 	erase(t, cfg.Dir, "placement")
 	running = members()
-	start(t, "recover", "quorum", "--placement", strings.Join(p.Members(), ","), "--from-disks", "--disks", cfg.Dir+"/hosts/a1/*.disk").ends(t, 0, "Risk:")
+	start(t, "recover", "quorum", "--placement", strings.Join(p.Members(), ","), "--from-disks", "--disks", cfg.Dir+"/hosts/a1/*.disk",
+		"--keyring", etc(cfg, "keyring")).ends(t, 0, "Risk:")
 	for _, m := range running {
 		m.stop(syscall.SIGTERM)
 	}
