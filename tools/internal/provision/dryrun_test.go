@@ -266,7 +266,7 @@ func seededFile(random *rand.Rand) string {
 
 func TestDryRunPredictsSeededFiles(t *testing.T) {
 	integrationtest.Slow(t, "applies hundreds of files")
-	applied, rejected := 0, 0
+	applied, rejected, partial := 0, 0, 0
 	for seed := range uint64(8) {
 		s, random := newSite(t), rand.New(rand.NewPCG(seed, 0))
 		for range 40 {
@@ -278,17 +278,30 @@ func TestDryRunPredictsSeededFiles(t *testing.T) {
 			before := s.meta.commits.Load()
 			predicted, dry := f.Diff(t.Context(), s.Cluster)
 			result, real := f.Apply(t.Context(), s.Cluster)
-			if fmt.Sprint(dry) != fmt.Sprint(real) || lines(predicted) != lines(result) || real != nil && s.meta.commits.Load() != before {
+			// Only a revoked key lets a run that fails change anything: the rest of its file applies.
+			goesOn := codeOf(real) == "AccessKeyRevoked" && len(result.Changes) > 0
+			if fmt.Sprint(dry) != fmt.Sprint(real) || lines(predicted) != lines(result) || real != nil && !goesOn && s.meta.commits.Load() != before {
 				t.Fatalf("seed %d:\n%s\ndry run: %v\n%s\nreal run: %v\n%s", seed, text, dry, lines(predicted), real, lines(result))
 			}
-			if real == nil {
+			switch {
+			case real == nil:
 				applied++
-			} else {
+			case goesOn:
+				partial++
+				if left, err := f.Diff(t.Context(), s.Cluster); fmt.Sprint(err) != fmt.Sprint(real) || len(left.Changes) > 0 {
+					t.Fatalf("seed %d:\n%s\nwant only the revoked key left, got: %v\n%s", seed, text, err, lines(left))
+				}
+				_, variable, _ := strings.Cut(text, "secret-env: ")
+				_, err := s.as("shared", getenv(variable[:1])).send(t.Context(), signed.Call{Method: http.MethodGet})
+				if code := codeOf(err); code != "InvalidAccessKeyId" && code != "SignatureDoesNotMatch" {
+					t.Fatalf("seed %d:\n%s\nthe revoked secret is accepted: %v", seed, text, err)
+				}
+			default:
 				rejected++
 			}
 		}
 	}
-	if applied < 50 || rejected < 50 {
-		t.Errorf("%d files were applied and %d rejected: want many of each", applied, rejected)
+	if applied < 50 || rejected < 50 || partial == 0 {
+		t.Errorf("%d files were applied and %d rejected: want many of each; %d were applied but for a revoked key: want some", applied, rejected, partial)
 	}
 }
