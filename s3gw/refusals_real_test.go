@@ -314,7 +314,9 @@ func TestGoodCalls(t *testing.T) {
 				if rt.body == xmlBody && documents[rt.op] == "" && rt.op != "PutBucketReads" {
 					t.Errorf("%s has no good document in this test's list", rt.op)
 				}
-				r := w.request(t, *f, w.call(rt))
+				c := w.call(rt)
+				f.addDigest(&c, rt)
+				r := w.request(t, *f, c)
 				if a := w.serve(r); a.Code >= 300 && !refusedWith(r, a, a.Code, excuses[rt.op]) {
 					t.Errorf("%s, %s: %d %.300s", rt.op, f.name, a.Code, a.Body)
 				}

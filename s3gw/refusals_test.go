@@ -42,6 +42,13 @@ func (f *form) fits(rt *route) bool {
 	return !(f.old && !withinVersion2(rt)) && !(f.presign && rt.on == onTags) && (rt.op != opBulkWrite || hashed(f) || f.signsChunks())
 }
 
+// addDigest gives a document the Content-MD5 that a Version 2 URL must sign, unless the call has one.
+func (f *form) addDigest(c *testCall, rt *route) {
+	if _, has := c.headers["Content-Md5"]; f.old && f.presign && rt.body == xmlBody && c.body != "" && !has {
+		c.headers["Content-Md5"] = md5Base64(c.body)
+	}
+}
+
 func inQuery(f *form) bool  { return f.presign }
 func inHeader(f *form) bool { return !f.presign }
 func hashed(f *form) bool   { return f.payload == "" }
@@ -126,9 +133,10 @@ func (g *gateway) refuse(t *testing.T, list []refusal, forms []form, call func(*
 						continue
 					}
 					c := call(rt)
+					_, hadDigest := c.headers["Content-Md5"]
 					bad.spoil(&c, rt)
-					if _, has := c.headers["Content-Md5"]; f.old && f.presign && rt.body == xmlBody && c.body != "" && !has {
-						c.headers["Content-Md5"] = md5Base64(c.body) // such a URL needs it
+					if !hadDigest { // one that the row has removed stays away
+						f.addDigest(&c, rt)
 					}
 					r := g.request(t, *f, c)
 					w := g.serve(r)
