@@ -192,8 +192,10 @@ func TestWithoutASuppliedKeyThePasswordMayChange(t *testing.T) {
 func TestLastCopyOfAKeyStays(t *testing.T) {
 	v, ring := asOfVersion6(t, "")
 	own := []string{"ASHLAR_KEYRING_FILE=" + string(v) + "/config/keyring", "MINIO_ROOT_PASSWORD_FILE=" + string(v) + "/config/root.secret"}
-	if v.run(t, own...) != ring || v.run(t, own...) != ring {
-		t.Error("a file of the volume that a variable names has changed")
+	for range 2 {
+		if v.run(t, own...) != ring {
+			t.Error("a file of the volume that a variable names has changed")
+		}
 	}
 
 	// The volume is sealed with a lost key, and the operator has the keyring that the objects need.
