@@ -128,6 +128,7 @@ type inspection struct {
 type traces struct {
 	indexes  map[uint64]uint64 // how far each session is in the log; 0 if that is not known
 	compared time.Time         // when they were first compared; zero if not since the last piece was noted
+	agree    bool              // the last comparison has found them in the shard's history
 }
 
 // lastPieces has one disk's last piece of each session, among those that begin with a header.
@@ -321,14 +322,14 @@ func (in *inspection) note(of shardSession, index uint64) {
 		t = &traces{indexes: map[uint64]uint64{}}
 		in.found[of.shard] = t
 	}
-	t.compared = time.Time{}
+	t.compared, t.agree = time.Time{}, false
 	t.indexes[of.session] = max(t.indexes[of.session], index)
 }
 
-// comparedOnce reports whether all that is due has had its first comparison. The status does not wait for the
-// second, which would prolong every start.
+// comparedOnce reports whether all that is due has passed its last comparison. The status does not wait for the
+// second, which would prolong every start. But traces that have stopped a shard can stop it again after its recovery.
 func (in *inspection) comparedOnce(m *topology.Map) bool {
-	return !slices.ContainsFunc(in.due(m), func(shard ashlar.ShardID) bool { return in.found[shard].compared.IsZero() })
+	return !slices.ContainsFunc(in.due(m), func(shard ashlar.ShardID) bool { return !in.found[shard].agree })
 }
 
 func gone(err error) bool { return ashlar.Is(err, ashlar.NotFound) || ashlar.Is(err, ashlar.Corrupt) }
@@ -414,6 +415,7 @@ func (in *inspection) compareReplica(ctx context.Context, v replica.Retired) err
 func (in *inspection) compare(ctx context.Context, shard ashlar.ShardID, t *traces) error {
 	ctx, cancel := context.WithTimeout(ctx, compareCall)
 	defer cancel()
+	t.agree = false
 	lineage, last, err := in.lineage(ctx, in.cfg.Maps(), shard)
 	if err != nil {
 		return err
@@ -424,6 +426,7 @@ func (in *inspection) compare(ctx context.Context, shard ashlar.ShardID, t *trac
 			return in.stop(ctx, shard, last, "a disk")
 		}
 	}
+	t.agree = true
 	return nil
 }
 

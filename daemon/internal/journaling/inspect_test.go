@@ -121,6 +121,22 @@ func TestAStartComparesADiskInEveryState(t *testing.T) {
 	}
 }
 
+// A recovery waits for the end of this report, because the host compares the recovered shard too.
+func TestADiskThatHasStoppedAShardIsStillReported(t *testing.T) {
+	withJournal(t, 1, 3, func(r *rig) {
+		r.self = 6
+		r.restart()
+		sleep(time.Minute)
+		r.setDisk(diskStates["failed"])
+		r.plantOtherHistory()
+		r.setDisk(diskStates["up"])
+		sleep(sec)
+		if stopped, comparing := r.term.Forked(), r.w.Comparing([]ashlar.DiskID{diskID(5)}); !stopped || !comparing {
+			r.Errorf("stopped is %t, and comparing is %t", stopped, comparing)
+		}
+	})
+}
+
 func TestADyingDiskIsReportedAndStopsNoShard(t *testing.T) {
 	for _, name := range []string{"list", "describe", "read"} {
 		for how, dying := range map[string]fault{

@@ -60,6 +60,8 @@ const (
 	checkTries = 5
 	// stuckMax bounds the time in which no host responds to the check.
 	stuckMax = time.Minute
+	// comparedMax bounds the wait for the hosts' comparison. They repeat one that has failed within a minute.
+	comparedMax = 90 * time.Second
 )
 
 // stoppedAgainAdvice is for a shard that stops right after its recovery. A daemon remembers a journal that it has
@@ -92,6 +94,9 @@ func (r *Run) report(ctx context.Context, f *Findings) (*Report, error) {
 	err = awaitServing(ctx, c.Meta, f.Shards)
 	if err == nil {
 		err = r.reconcile(ctx, c.Meta, rep)
+	}
+	if err == nil && len(f.Shards) > 0 {
+		err = r.awaitCompared(ctx, c.Meta, f.Shards, rep)
 	}
 	if err := errors.Join(err, r.keepDone(m, rep)); err != nil { // no further run finds what this one has repaired
 		next := "Run the command again to continue"
@@ -149,6 +154,30 @@ func awaitServing(ctx context.Context, rows meta.Store, shards []Shard) error {
 		}
 	}
 	return nil
+}
+
+// awaitCompared fails if a recovered shard stops again. It serves before the hosts have compared it with the
+// journals that they have listed, and each of them can stop it then.
+func (r *Run) awaitCompared(ctx context.Context, rows meta.Store, shards []Shard, rep *Report) error {
+	for began := time.Now(); ; {
+		st, err := r.Place.Status(ctx) // first, because a host stops the shard before it reports the end
+		if err := awaitServing(ctx, rows, shards); err != nil {
+			return err
+		}
+		if err == nil && len(st.HostsComparing) == 0 {
+			return nil
+		}
+		if time.Since(began) > comparedMax {
+			warning := "not all hosts have compared their disks with the recovered shards yet, so one may stop again: see `ashlar status`. " + stoppedAgainAdvice
+			r.list("Warning", []string{warning})
+			rep.Warnings = append(rep.Warnings, warning)
+			return err
+		}
+		r.out().Set(0, 0, "waiting for the hosts to compare their disks with the shards")
+		if ashlar.Sleep(ctx, statusEvery) != nil {
+			return context.Cause(ctx)
+		}
+	}
 }
 
 func (r *Run) cluster() *operate.Cluster {
