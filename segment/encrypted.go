@@ -6,7 +6,6 @@ package segment
 import (
 	"context"
 	"fmt"
-	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/singleflight"
@@ -19,8 +18,12 @@ import (
 type currentAnchor struct {
 	format.Anchor
 	upgrade   singleflight.Group
-	writing   sync.Mutex  // Close waits for it, so that no write outlasts the opening
 	encrypted atomic.Bool // an anchor with Encrypted is durable
+}
+
+// awaitUpgrade waits for an upgrade that is under way, so that its write does not outlast the opening.
+func (a *currentAnchor) awaitUpgrade() {
+	<-a.upgrade.DoChan("", func() (any, error) { return nil, errClosed })
 }
 
 // admitEncrypted returns nil when a record with an encrypted owner may be written.
@@ -48,8 +51,6 @@ func (l *Log) admitEncrypted(ctx context.Context, rec *Record) error {
 
 // upgradeAnchor chooses its slot as storeAnchor does, so a power cut leaves the anchor of the opening intact.
 func (l *Log) upgradeAnchor() error {
-	l.anchor.writing.Lock()
-	defer l.anchor.writing.Unlock()
 	if isClosed(l.closing) {
 		return errClosed
 	}
