@@ -89,6 +89,7 @@ type Client struct {
 	gateway       atomic.Pointer[func() health.GatewayReport]
 	stalled       atomic.Pointer[func() string]
 	failing       atomic.Pointer[func() string]
+	queues        atomic.Pointer[func() health.QueueReport]
 	waitsForSpace atomic.Pointer[func() bool]
 	missing       atomic.Pointer[func() health.BucketShard]
 
@@ -195,6 +196,9 @@ func (c *Client) self() health.Service {
 	}
 	if failing := c.failing.Load(); failing != nil {
 		s.Gateway.FailingJob = (*failing)()
+	}
+	if queues := c.queues.Load(); queues != nil {
+		s.Gateway.Queues = (*queues)()
 	}
 	if site := c.site.Load(); site != nil {
 		s.Gateway.Site = (*site)()

@@ -24,6 +24,9 @@ func (c *Client) ReportMissingShard(report func() health.BucketShard) { c.missin
 // ReportSite does the same for a pair of sites.
 func (c *Client) ReportSite(report func() health.SiteReport) { c.site.Store(&report) }
 
+// ReportQueues does the same for the targets of events and of bucket replication.
+func (c *Client) ReportQueues(report func() health.QueueReport) { c.queues.Store(&report) }
+
 // ReportWaitsForSpace does the same for a daemon whose state volume is full, and which may send no heartbeats.
 func (c *Client) ReportWaitsForSpace(report func() bool) { c.waitsForSpace.Store(&report) }
 

@@ -87,6 +87,10 @@ const (
 	SiteNotJoined = "SITE_NOT_JOINED"
 	SiteNotReady  = "SITE_NOT_READY"
 
+	EventQueueFull    = "EVENT_QUEUE_FULL"
+	EventsBehind      = "EVENTS_BEHIND"
+	ReplicationBehind = "REPLICATION_BEHIND"
+
 	AlertFailed = "ALERT_FAILED"
 
 	DiskOverwritten = "DISK_OVERWRITTEN"
@@ -141,10 +145,13 @@ func Names() []string {
 		QuorumDegraded,
 		QuorumNearFull,
 		StateDirFull,
+		EventQueueFull,
 		JournalBehind,
 		SiteBehind,
 		SiteNotReady,
 		SiteConflicts,
+		ReplicationBehind,
+		EventsBehind,
 		LinkDown,
 		HostSlow,
 		ClockSkew,
@@ -223,6 +230,7 @@ func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared []machine, l
 	r.jobs()
 	r.provisioning()
 	r.sites()
+	r.queues()
 	r.backups()
 	r.versions()
 	r.adviseUpgrade()

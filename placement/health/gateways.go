@@ -38,6 +38,8 @@ type GatewayReport struct {
 	// SealsDiskKeys says that it has keys, and keeps topology.DiskKeys current. DiskKeysProblem says why that fails.
 	SealsDiskKeys   bool
 	DiskKeysProblem string
+	// Queues is zero while all targets keep up, and for versions 1 to 6.
+	Queues QueueReport
 }
 
 // BucketShard is a metadata shard, and a bucket that has a partition on it.

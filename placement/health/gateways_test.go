@@ -33,6 +33,12 @@ func TestGatewayAndBackupCodes(t *testing.T) {
 			"SITE_BEHIND warning The standby site is behind: it was never complete."},
 		"conflicts": {func(g *GatewayReport, _ *Backups) { g.Site.Conflicts = true },
 			"SITE_CONFLICTS warning Both sites have accepted changes that conflict."},
+		"events": {func(g *GatewayReport, _ *Backups) { g.Queues.EventsBehind = "target lake" },
+			"EVENTS_BEHIND warning Events wait for their target: target lake."},
+		"full queue": {func(g *GatewayReport, _ *Backups) { g.Queues.EventsFull = "target lake" },
+			"EVENT_QUEUE_FULL warning An event queue is full, so the changes that fill it get 503: target lake."},
+		"replication": {func(g *GatewayReport, _ *Backups) { g.Queues.ReplicationBehind = "bucket b" },
+			"REPLICATION_BEHIND warning Bucket replication is behind: bucket b."},
 		"renewal is due":     {func(g *GatewayReport, _ *Backups) { g.HTTPS = cert(90*testDay, 29*testDay) }, ""},
 		"short-lived":        {func(g *GatewayReport, _ *Backups) { g.HTTPS = cert(6*testDay, 2*testDay) }, ""},
 		"renewal has failed": {func(g *GatewayReport, _ *Backups) { g.HTTPS = cert(90*testDay, 20*testDay) }, "HTTPS_CERTIFICATE_ENDS warning The HTTPS certificate of gateway g2 expires on 2026-03-21."},
@@ -57,7 +63,7 @@ func TestGatewayAndBackupCodes(t *testing.T) {
 			got = append(got, c.Code+" "+string(c.Severity())+" "+c.Summary)
 		}
 		want := Healthy
-		if name == "problem" || name == "root keys" {
+		if name == "problem" || name == "root keys" || name == "full queue" {
 			want = Degraded
 		}
 		if strings.Join(got, "\n") != test.want || st.Verdict != want {

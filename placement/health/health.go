@@ -126,6 +126,8 @@ type Status struct {
 	Gateways []Gateway `json:"gateways,omitempty"`
 	// Standby: the cluster is the standby of a pair of sites, and rejects the writes of clients.
 	Standby bool `json:"standby,omitempty"`
+	// StateFreeBytes is the least space that a host has for more metadata; nil if it is not known.
+	StateFreeBytes *uint64 `json:"state_free_bytes,omitempty"`
 	// LastBackup is when the newest metadata backup was reported.
 	LastBackup time.Time `json:"last_backup,omitzero"`
 	// AsOf is empty when the scheduler answered; otherwise it says whose and

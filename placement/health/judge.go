@@ -24,7 +24,7 @@ func (walked *WalkedMap) status(f Facts, linesMax int) Status {
 	st.HostsComparing = slices.Clone(f.Comparing)
 	st.Unauthenticated = unauthenticated(f.Services)
 	st.Gateways, st.LastBackup = gateways(f.Services), f.Backups.Last
-	st.Standby = f.site().Standby
+	st.Standby, st.StateFreeBytes = f.site().Standby, stateFreeBytes(f.Hosts)
 	t := newSeats(m)
 	st.Capacity, st.Room = capacity(m, f, t)
 	for _, member := range f.Members {
@@ -92,7 +92,7 @@ func (st *Status) followCodes() {
 	switch {
 	case st.noGatewayHasKeys():
 		st.Verdict = Unavailable
-	case st.raises(ServiceTooOld, StateDirFull, KeyringMismatch, NoGateway, SecretFileProblem, KeysNotOnDisks, RootKeysDiffer, HostsShareMachine, RecoveryUnfinished, SiteNoPrimary, SiteNotJoined) && slices.Contains([]Verdict{Healthy, Repairing, IsNearFull}, st.Verdict):
+	case st.raises(ServiceTooOld, StateDirFull, KeyringMismatch, NoGateway, SecretFileProblem, KeysNotOnDisks, RootKeysDiffer, HostsShareMachine, RecoveryUnfinished, SiteNoPrimary, SiteNotJoined, EventQueueFull) && slices.Contains([]Verdict{Healthy, Repairing, IsNearFull}, st.Verdict):
 		st.Verdict = Degraded
 	}
 }

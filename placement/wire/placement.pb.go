@@ -1077,6 +1077,9 @@ type GatewayReport struct {
 	SiteNotJoined      bool                   `protobuf:"varint,23,opt,name=site_not_joined,json=siteNotJoined,proto3" json:"site_not_joined,omitempty"`
 	SealsDiskKeys      bool                   `protobuf:"varint,24,opt,name=seals_disk_keys,json=sealsDiskKeys,proto3" json:"seals_disk_keys,omitempty"`
 	DiskKeysProblem    string                 `protobuf:"bytes,25,opt,name=disk_keys_problem,json=diskKeysProblem,proto3" json:"disk_keys_problem,omitempty"`
+	EventQueueFull     string                 `protobuf:"bytes,26,opt,name=event_queue_full,json=eventQueueFull,proto3" json:"event_queue_full,omitempty"`
+	EventsBehind       string                 `protobuf:"bytes,27,opt,name=events_behind,json=eventsBehind,proto3" json:"events_behind,omitempty"`
+	ReplicationBehind  string                 `protobuf:"bytes,28,opt,name=replication_behind,json=replicationBehind,proto3" json:"replication_behind,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1247,6 +1250,27 @@ func (x *GatewayReport) GetSealsDiskKeys() bool {
 func (x *GatewayReport) GetDiskKeysProblem() string {
 	if x != nil {
 		return x.DiskKeysProblem
+	}
+	return ""
+}
+
+func (x *GatewayReport) GetEventQueueFull() string {
+	if x != nil {
+		return x.EventQueueFull
+	}
+	return ""
+}
+
+func (x *GatewayReport) GetEventsBehind() string {
+	if x != nil {
+		return x.EventsBehind
+	}
+	return ""
+}
+
+func (x *GatewayReport) GetReplicationBehind() string {
+	if x != nil {
+		return x.ReplicationBehind
 	}
 	return ""
 }
@@ -7827,7 +7851,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x05level\x18\x10 \x01(\rR\x05level\x12\x18\n" +
 	"\amachine\x18\x11 \x01(\tR\amachine\x12&\n" +
 	"\x0fwaits_for_space\x18\x12 \x01(\bR\rwaitsForSpace\x12#\n" +
-	"\runknown_epoch\x18\x13 \x01(\x04R\funknownEpoch\"\xef\x05\n" +
+	"\runknown_epoch\x18\x13 \x01(\x04R\funknownEpoch\"\xed\x06\n" +
 	"\rGatewayReport\x12\x18\n" +
 	"\akeyring\x18\x01 \x01(\tR\akeyring\x12\x19\n" +
 	"\broot_key\x18\x02 \x01(\tR\arootKey\x12\x1b\n" +
@@ -7851,7 +7875,10 @@ const file_placement_proto_rawDesc = "" +
 	"\x0esite_not_ready\x18\x16 \x01(\tR\fsiteNotReady\x12&\n" +
 	"\x0fsite_not_joined\x18\x17 \x01(\bR\rsiteNotJoined\x12&\n" +
 	"\x0fseals_disk_keys\x18\x18 \x01(\bR\rsealsDiskKeys\x12*\n" +
-	"\x11disk_keys_problem\x18\x19 \x01(\tR\x0fdiskKeysProblem\"X\n" +
+	"\x11disk_keys_problem\x18\x19 \x01(\tR\x0fdiskKeysProblem\x12(\n" +
+	"\x10event_queue_full\x18\x1a \x01(\tR\x0eeventQueueFull\x12#\n" +
+	"\revents_behind\x18\x1b \x01(\tR\feventsBehind\x12-\n" +
+	"\x12replication_behind\x18\x1c \x01(\tR\x11replicationBehind\"X\n" +
 	"\x04Term\x12&\n" +
 	"\x0ffrom_unix_nanos\x18\x01 \x01(\x03R\rfromUnixNanos\x12(\n" +
 	"\x10until_unix_nanos\x18\x02 \x01(\x03R\x0euntilUnixNanos\"\xcf\x04\n" +

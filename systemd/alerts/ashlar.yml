@@ -297,6 +297,16 @@ groups:
             `ashlar site status` shows the cause, and the time up to which the standby has all changes. SITE_BEHIND also
             appears if the standby is UNAVAILABLE, is full or has lost data. See docs/tasks/standby.md.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarsiteattention
+      - alert: AshlarTargetBehind
+        expr: max without (instance) (ashlar_health{code=~"EVENT_QUEUE_FULL|EVENTS_BEHIND|REPLICATION_BEHIND",severity!=""}) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.code }}: a target of events or of bucket replication does not keep up'
+          description: Events or versions wait to be sent. With EVENT_QUEUE_FULL, changes of the affected buckets get 503.
+          remedy: >-
+            `ashlar status` names the target. See docs/tasks/events.md#failures and docs/tasks/replication.md#monitor.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlartargetbehind
       - alert: AshlarBackupOld
         expr: max without (instance) (ashlar_health{code="BACKUP_OLD",severity!=""}) > 0
         for: 1h

@@ -492,6 +492,19 @@ tests:
         exp_samples:
           - labels: '{alertname="AshlarSiteAttention",severity="ticket"}'
             value: 1
+  - name: events wait for their target
+    interval: 1m
+    input_series:
+      - series: 'ashlar_verdict{instance="p1",job="ashlar",verdict="HEALTHY"}'
+        values: '1x30'
+      - series: 'ashlar_health{instance="p1",job="ashlar",code="EVENTS_BEHIND",severity="warning",subject=""}'
+        values: '1x30'
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="AshlarTargetBehind",severity="ticket"}'
+            value: 1
   - name: the journal is behind
     interval: 1m
     input_series:
