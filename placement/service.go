@@ -326,7 +326,7 @@ func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 			Bytes: d.GetCapacity(), Used: d.GetUsed(), Pieces: d.GetPieces(), Sequence: d.GetSequence(), Lost: d.GetLostRecords(),
 			Room: health.DiskRoom{Segments: d.GetWritableSegments(), SegmentBytes: d.GetSegmentRoom()}, Scrub: wire.ToScrub(d.GetScrub()), Smart: wire.ToSmart(d.GetSmart()),
 			Drive: health.Drive{Serial: d.GetDriveSerial(), Slot: d.GetDriveSlot(), Path: d.GetDrivePath(), Medium: topology.Medium(d.GetMedium()),
-				SharesStateVolume: d.GetSharesStateVolume()},
+				SharesStateVolume: d.GetSharesStateVolume(), Below: topology.Drives(d.GetDrives())},
 			Latency:   health.DiskLatency{Read: time.Duration(d.GetReadLatencyNanos()), Write: time.Duration(d.GetWriteLatencyNanos()), Flush: time.Duration(d.GetFlushLatencyNanos())},
 			Displaced: health.Displaced{Known: d.DisplacedBytes != nil, Bytes: d.GetDisplacedBytes()},
 			Condition: diskstate.Condition{State: diskstate.State(min(d.GetState(), 255)), Why: d.GetStateWhy(), Failing: d.GetFailing(), Readable: d.GetReadable()},

@@ -298,8 +298,8 @@ func report(d Disk) *wire.DiskReport {
 		ReadLatencyNanos: int64(d.Latency.Read), WriteLatencyNanos: int64(d.Latency.Write), FlushLatencyNanos: int64(d.Latency.Flush),
 		Scrub: wire.FromScrub(d.Scrub), Smart: wire.FromSmart(d.Smart),
 		DriveSerial: d.Drive.Serial, DriveSlot: d.Drive.Slot, DrivePath: d.Drive.Path, Medium: uint32(d.Drive.Medium),
-		SharesStateVolume: d.Drive.SharesStateVolume,
-		State:             uint32(d.Condition.State), StateWhy: d.Condition.Why, Failing: d.Condition.Failing, Readable: d.Condition.Readable,
+		SharesStateVolume: d.Drive.SharesStateVolume, Drives: string(d.Drive.Below),
+		State: uint32(d.Condition.State), StateWhy: d.Condition.Why, Failing: d.Condition.Failing, Readable: d.Condition.Readable,
 		BadBlocks: d.Condition.BadBlocks, Outages: d.Condition.Outages, FaultStamps: d.FaultStamps,
 	}
 	if d.Displaced.Known {

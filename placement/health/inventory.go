@@ -80,6 +80,8 @@ type Drive struct {
 	Medium topology.Medium `json:"-"`
 	// SharesStateVolume: it is a directory on the volume of its host's metadata, so both are lost together.
 	SharesStateVolume bool `json:"shares_state_volume,omitempty"`
+	// Below are the drives that it is on, or a part of.
+	Below topology.Drives `json:"-"`
 }
 
 // Hosts lists the hosts by zone, rack and name, each with its disks.

@@ -26,6 +26,10 @@ type DiskScrub struct {
 	// Hurried says that a pass runs at full speed. Percent is how far that has come.
 	Hurried bool
 	Percent uint32
+	// Verifying: the disk has received pieces of a rebuild, and no pass has read them all since. They are of the
+	// groups in Unverified.
+	Verifying  bool
+	Unverified topology.GroupSet
 }
 
 // Scrub is how the scrub of all disks that answer stands.

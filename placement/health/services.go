@@ -29,6 +29,10 @@ type Service struct {
 	Level topology.Level
 	// Machine is the physical machine that a host runs on; empty if that is not configured.
 	Machine string
+	// Kernel is the boot id of a host's kernel, and StateDrives are those of its state directory. They are empty
+	// from versions 1 to 6, and with assume-separate-hardware.
+	Kernel      string
+	StateDrives topology.Drives
 	// WaitsForSpace is set while it cannot continue, because the volume of its state directory is full.
 	WaitsForSpace bool
 }

@@ -43,6 +43,8 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 	set(s, func(m *topology.Map) *string { return &m.Hosts[i].Rack }, hb.Rack)
 	set(s, func(m *topology.Map) *string { return &m.Hosts[i].Addr }, hb.Addr)
 	set(s, func(m *topology.Map) *string { return &m.Hosts[i].RPC }, hb.RPC)
+	set(s, func(m *topology.Map) *string { return &m.Hosts[i].Machine }, hb.Service.Machine)
+	set(s, func(m *topology.Map) *string { return &m.Hosts[i].Kernel }, hb.Service.Kernel)
 	s.noteCertificate(i, hb)
 	if h.Boot != hb.Boot {
 		s.stirred = s.nextEpoch()

@@ -80,6 +80,8 @@ type Host struct {
 	Lost bool
 	// Level is the feature level of the run named by Boot; 0 after an older leader wrote the map.
 	Level Level
+	// Machine is the configured name of its machine, and Kernel the boot id of its kernel. Each may be empty.
+	Machine, Kernel string
 }
 
 // Disk is one claimed device.

@@ -125,7 +125,7 @@ func toTree(m *topology.Map, w *Map) error {
 			ID: ashlar.HostID(h.GetId()), Name: h.GetName(), Zone: h.GetZone(), Rack: h.GetRack(), Certified: h.GetCertified(),
 			Addr: h.GetAddr(), RPC: h.GetRpc(), State: topology.HostState(h.GetState()), Since: Time(h.GetSinceUnixNanos()),
 			DownSince: Time(h.GetDownSinceUnixNanos()), Maintenance: Time(h.GetMaintenanceUnixNanos()), Lost: h.GetLost(),
-			Level: topology.Level(h.GetLevel()),
+			Level: topology.Level(h.GetLevel()), Machine: h.GetMachine(), Kernel: h.GetKernel(),
 		}
 		if err := into16(next.Boot[:], h.GetBoot()); err != nil {
 			return fmt.Errorf("host %d: boot: %w", h.GetId(), err)
@@ -291,6 +291,7 @@ func FromScrub(s health.DiskScrub) *ScrubReport {
 	return &ScrubReport{
 		PeriodNanos: int64(s.Period), LastUnixNanos: nanos(s.Last), DueUnixNanos: nanos(s.Due), OldestUnixNanos: nanos(s.Oldest),
 		Bytes: s.Bytes, Waiting: s.Waiting, Repaired: s.Repaired, Unread: s.Unread, Hurried: s.Hurried, Percent: s.Percent,
+		Verifying: s.Verifying, UnverifiedGroups: string(s.Unverified),
 	}
 }
 
@@ -300,6 +301,7 @@ func ToScrub(w *ScrubReport) health.DiskScrub {
 		Period: time.Duration(w.GetPeriodNanos()), Last: Time(w.GetLastUnixNanos()), Due: Time(w.GetDueUnixNanos()),
 		Oldest: Time(w.GetOldestUnixNanos()), Bytes: w.GetBytes(), Waiting: w.GetWaiting(), Repaired: w.GetRepaired(),
 		Unread: w.GetUnread(), Hurried: w.GetHurried(), Percent: w.GetPercent(),
+		Verifying: w.GetVerifying(), Unverified: topology.GroupSet(w.GetUnverifiedGroups()),
 	}
 }
 

@@ -21,6 +21,7 @@ func fromHosts(m *topology.Map) []*Host {
 			Id: uint32(h.ID), Name: h.Name, Zone: h.Zone, Rack: h.Rack, Addr: h.Addr, Rpc: h.RPC, Certified: h.Certified,
 			Boot: bytes16(h.Boot), State: uint32(h.State), SinceUnixNanos: nanos(h.Since),
 			DownSinceUnixNanos: nanos(h.DownSince), MaintenanceUnixNanos: nanos(h.Maintenance), Lost: h.Lost, Level: uint32(h.Level),
+			Machine: h.Machine, Kernel: h.Kernel,
 		})
 	}
 	var gone []ashlar.HostID

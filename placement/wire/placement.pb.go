@@ -928,7 +928,10 @@ type Service struct {
 	// It cannot continue until the volume of its state directory has free space.
 	WaitsForSpace bool `protobuf:"varint,18,opt,name=waits_for_space,json=waitsForSpace,proto3" json:"waits_for_space,omitempty"`
 	// Set by the member that a gateway watches, if it does not know the gateway's map: at least that map's epoch.
-	UnknownEpoch  uint64 `protobuf:"varint,19,opt,name=unknown_epoch,json=unknownEpoch,proto3" json:"unknown_epoch,omitempty"`
+	UnknownEpoch uint64 `protobuf:"varint,19,opt,name=unknown_epoch,json=unknownEpoch,proto3" json:"unknown_epoch,omitempty"`
+	// The boot id of a host's kernel, and the topology.Drives of its state directory. Versions 1 to 6 report neither.
+	Kernel        string `protobuf:"bytes,30,opt,name=kernel,proto3" json:"kernel,omitempty"`
+	StateDrives   string `protobuf:"bytes,31,opt,name=state_drives,json=stateDrives,proto3" json:"state_drives,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1052,6 +1055,20 @@ func (x *Service) GetUnknownEpoch() uint64 {
 		return x.UnknownEpoch
 	}
 	return 0
+}
+
+func (x *Service) GetKernel() string {
+	if x != nil {
+		return x.Kernel
+	}
+	return ""
+}
+
+func (x *Service) GetStateDrives() string {
+	if x != nil {
+		return x.StateDrives
+	}
+	return ""
 }
 
 // GatewayReport is a health.GatewayReport.
@@ -2346,8 +2363,10 @@ type DiskReport struct {
 	ReadLatencyNanos  int64 `protobuf:"varint,45,opt,name=read_latency_nanos,json=readLatencyNanos,proto3" json:"read_latency_nanos,omitempty"`
 	WriteLatencyNanos int64 `protobuf:"varint,46,opt,name=write_latency_nanos,json=writeLatencyNanos,proto3" json:"write_latency_nanos,omitempty"`
 	FlushLatencyNanos int64 `protobuf:"varint,47,opt,name=flush_latency_nanos,json=flushLatencyNanos,proto3" json:"flush_latency_nanos,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The topology.Drives that it is on. Versions 1 to 6 report none.
+	Drives        string `protobuf:"bytes,60,opt,name=drives,proto3" json:"drives,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DiskReport) Reset() {
@@ -2618,6 +2637,13 @@ func (x *DiskReport) GetFlushLatencyNanos() int64 {
 	return 0
 }
 
+func (x *DiskReport) GetDrives() string {
+	if x != nil {
+		return x.Drives
+	}
+	return ""
+}
+
 type SmartReport struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Serial string                 `protobuf:"bytes,1,opt,name=serial,proto3" json:"serial,omitempty"`
@@ -2746,10 +2772,13 @@ type ScrubReport struct {
 	Repaired uint64 `protobuf:"varint,7,opt,name=repaired,proto3" json:"repaired,omitempty"`
 	Unread   uint64 `protobuf:"varint,8,opt,name=unread,proto3" json:"unread,omitempty"`
 	// A pass runs at full speed, and has come so far. Versions 1 to 5 report neither.
-	Hurried       bool   `protobuf:"varint,9,opt,name=hurried,proto3" json:"hurried,omitempty"`
-	Percent       uint32 `protobuf:"varint,10,opt,name=percent,proto3" json:"percent,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Hurried bool   `protobuf:"varint,9,opt,name=hurried,proto3" json:"hurried,omitempty"`
+	Percent uint32 `protobuf:"varint,10,opt,name=percent,proto3" json:"percent,omitempty"`
+	// The pieces of a rebuild are not all verified, and the topology.GroupSet that they are of. Versions 1 to 6 report neither.
+	Verifying        bool   `protobuf:"varint,11,opt,name=verifying,proto3" json:"verifying,omitempty"`
+	UnverifiedGroups string `protobuf:"bytes,12,opt,name=unverified_groups,json=unverifiedGroups,proto3" json:"unverified_groups,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ScrubReport) Reset() {
@@ -2850,6 +2879,20 @@ func (x *ScrubReport) GetPercent() uint32 {
 		return x.Percent
 	}
 	return 0
+}
+
+func (x *ScrubReport) GetVerifying() bool {
+	if x != nil {
+		return x.Verifying
+	}
+	return false
+}
+
+func (x *ScrubReport) GetUnverifiedGroups() string {
+	if x != nil {
+		return x.UnverifiedGroups
+	}
+	return ""
 }
 
 type HeartbeatReply struct {
@@ -6857,7 +6900,10 @@ type Host struct {
 	// It is out because an operator declared it lost.
 	Lost bool `protobuf:"varint,12,opt,name=lost,proto3" json:"lost,omitempty"`
 	// The feature level of this boot; 0 if it is not known.
-	Level         uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`
+	Level uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`
+	// See topology.Host. A leader of version 6 or older drops these.
+	Machine       string `protobuf:"bytes,15,opt,name=machine,proto3" json:"machine,omitempty"`
+	Kernel        string `protobuf:"bytes,16,opt,name=kernel,proto3" json:"kernel,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6988,6 +7034,20 @@ func (x *Host) GetLevel() uint32 {
 		return x.Level
 	}
 	return 0
+}
+
+func (x *Host) GetMachine() string {
+	if x != nil {
+		return x.Machine
+	}
+	return ""
+}
+
+func (x *Host) GetKernel() string {
+	if x != nil {
+		return x.Kernel
+	}
+	return ""
 }
 
 type Disk struct {
@@ -7836,7 +7896,7 @@ const file_placement_proto_rawDesc = "" +
 	"\tcomparing\x18J \x01(\bR\tcomparing\x12#\n" +
 	"\rstore_damaged\x18K \x01(\bR\fstoreDamaged\x12&\n" +
 	"\x0fstore_set_aside\x18L \x01(\bR\rstoreSetAside\x121\n" +
-	"\x04keys\x18M \x01(\v2\x1d.ashlar.placement.v1.DiskKeysR\x04keys\"\xeb\x03\n" +
+	"\x04keys\x18M \x01(\v2\x1d.ashlar.placement.v1.DiskKeysR\x04keys\"\xa6\x04\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -7851,7 +7911,9 @@ const file_placement_proto_rawDesc = "" +
 	"\x05level\x18\x10 \x01(\rR\x05level\x12\x18\n" +
 	"\amachine\x18\x11 \x01(\tR\amachine\x12&\n" +
 	"\x0fwaits_for_space\x18\x12 \x01(\bR\rwaitsForSpace\x12#\n" +
-	"\runknown_epoch\x18\x13 \x01(\x04R\funknownEpoch\"\xed\x06\n" +
+	"\runknown_epoch\x18\x13 \x01(\x04R\funknownEpoch\x12\x16\n" +
+	"\x06kernel\x18\x1e \x01(\tR\x06kernel\x12!\n" +
+	"\fstate_drives\x18\x1f \x01(\tR\vstateDrives\"\xed\x06\n" +
 	"\rGatewayReport\x12\x18\n" +
 	"\akeyring\x18\x01 \x01(\tR\akeyring\x12\x19\n" +
 	"\broot_key\x18\x02 \x01(\tR\arootKey\x12\x1b\n" +
@@ -7973,7 +8035,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x10partitions_moved\x18\x05 \x01(\bR\x0fpartitionsMoved\x12\x1e\n" +
 	"\n" +
 	"overridden\x18\x06 \x01(\x04R\n" +
-	"overridden\"\x93\t\n" +
+	"overridden\"\xab\t\n" +
 	"\n" +
 	"DiskReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
@@ -8014,7 +8076,8 @@ const file_placement_proto_rawDesc = "" +
 	"\ffault_stamps\x18# \x01(\tR\vfaultStamps\x12,\n" +
 	"\x12read_latency_nanos\x18- \x01(\x03R\x10readLatencyNanos\x12.\n" +
 	"\x13write_latency_nanos\x18. \x01(\x03R\x11writeLatencyNanos\x12.\n" +
-	"\x13flush_latency_nanos\x18/ \x01(\x03R\x11flushLatencyNanosB\x12\n" +
+	"\x13flush_latency_nanos\x18/ \x01(\x03R\x11flushLatencyNanos\x12\x16\n" +
+	"\x06drives\x18< \x01(\tR\x06drivesB\x12\n" +
 	"\x10_displaced_bytes\"\x9b\x02\n" +
 	"\vSmartReport\x12\x16\n" +
 	"\x06serial\x18\x01 \x01(\tR\x06serial\x12\x18\n" +
@@ -8025,7 +8088,7 @@ const file_placement_proto_rawDesc = "" +
 	"\runcorrectable\x18\x06 \x01(\x12R\runcorrectable\x12\x19\n" +
 	"\blink_crc\x18\a \x01(\x12R\alinkCrc\x12!\n" +
 	"\fwear_percent\x18\b \x01(\x12R\vwearPercent\x12 \n" +
-	"\vtemperature\x18\t \x01(\x12R\vtemperature\"\xc2\x02\n" +
+	"\vtemperature\x18\t \x01(\x12R\vtemperature\"\x8d\x03\n" +
 	"\vScrubReport\x12!\n" +
 	"\fperiod_nanos\x18\x01 \x01(\x03R\vperiodNanos\x12&\n" +
 	"\x0flast_unix_nanos\x18\x02 \x01(\x03R\rlastUnixNanos\x12$\n" +
@@ -8037,7 +8100,9 @@ const file_placement_proto_rawDesc = "" +
 	"\x06unread\x18\b \x01(\x04R\x06unread\x12\x18\n" +
 	"\ahurried\x18\t \x01(\bR\ahurried\x12\x18\n" +
 	"\apercent\x18\n" +
-	" \x01(\rR\apercent\"\xc2\x01\n" +
+	" \x01(\rR\apercent\x12\x1c\n" +
+	"\tverifying\x18\v \x01(\bR\tverifying\x12+\n" +
+	"\x11unverified_groups\x18\f \x01(\tR\x10unverifiedGroups\"\xc2\x01\n" +
 	"\x0eHeartbeatReply\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\rR\x04host\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x18\n" +
@@ -8337,7 +8402,7 @@ const file_placement_proto_rawDesc = "" +
 	"Revocation\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12(\n" +
-	"\x10until_unix_nanos\x18\x03 \x01(\x03R\x0euntilUnixNanos\"\xfd\x02\n" +
+	"\x10until_unix_nanos\x18\x03 \x01(\x03R\x0euntilUnixNanos\"\xaf\x03\n" +
 	"\x04Host\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -8353,7 +8418,9 @@ const file_placement_proto_rawDesc = "" +
 	"\x15down_since_unix_nanos\x18\r \x01(\x03R\x12downSinceUnixNanos\x124\n" +
 	"\x16maintenance_unix_nanos\x18\v \x01(\x03R\x14maintenanceUnixNanos\x12\x12\n" +
 	"\x04lost\x18\f \x01(\bR\x04lost\x12\x14\n" +
-	"\x05level\x18\x0e \x01(\rR\x05level\"\xcd\x05\n" +
+	"\x05level\x18\x0e \x01(\rR\x05level\x12\x18\n" +
+	"\amachine\x18\x0f \x01(\tR\amachine\x12\x16\n" +
+	"\x06kernel\x18\x10 \x01(\tR\x06kernel\"\xcd\x05\n" +
 	"\x04Disk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\x12\x12\n" +

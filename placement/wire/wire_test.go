@@ -3,6 +3,7 @@ package wire
 import (
 	"errors"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,7 +20,7 @@ func sample() *topology.Map {
 	since := time.Unix(1_700_000_000, 42).UTC()
 	return &topology.Map{
 		Cluster: ashlar.ClusterID{1, 2}, Name: "prod", Epoch: 7, Generation: 9, Revised: 6, CheckDue: true,
-		LostShard: 3, PartitionClosed: true, Keys: topology.DiskKeys{Version: 2, Sealed: "sealed", Stored: 1, Names: "\xff"},
+		LostShard: 3, PartitionClosed: true, Keys: topology.DiskKeys{Version: 2, Sealed: "sealed", Stored: 1, Names: strings.Repeat("n", 32)},
 		Inherited: topology.Counters{Groups: 1, NextReplica: 2, Moved: 3, Revised: 4}, LevelSince: 5, Stored: topology.StoresAccounts, NextHost: 3, NextReplica: 4, PartitionsMove: true, PartitionsMoved: true, Level: topology.Level3,
 		Settings: topology.Settings{
 			Large: ashlar.Code{K: 8, M: 4}, Small: ashlar.Code{K: 1, M: 2}, SmallMax: 1 << 20, StripeBytes: 16 << 20,
@@ -28,7 +29,7 @@ func sample() *topology.Map {
 		},
 		Hosts: []topology.Host{
 			{ID: 1, Name: "b1", Zone: "a", Rack: "r", Addr: "10.0.0.1:1", RPC: "10.0.0.1:2", Boot: ashlar.BootID{9}, Since: since, Certified: "b1.test", Level: topology.Level4},
-			{ID: 2, Name: "b2", Zone: "b", State: topology.HostOut},
+			{ID: 2, Name: "b2", Zone: "b", State: topology.HostOut, Machine: "m", Kernel: "k"},
 		},
 		Disks: []topology.Disk{
 			{ID: ashlar.DiskID{1}, Host: 1, Name: "b1/d01", Bytes: 1 << 40, Since: since, Medium: topology.MediumSSD, MediumSet: true},
@@ -159,6 +160,7 @@ func TestScrubSurvives(t *testing.T) {
 	at := time.Unix(1_700_000_000, 42).UTC()
 	want := health.DiskScrub{
 		Period: time.Hour, Last: at, Due: at.Add(1), Oldest: at.Add(2), Bytes: 3, Waiting: 4, Repaired: 5, Unread: 6, Hurried: true, Percent: 40,
+		Verifying: true, Unverified: "1/6",
 	}
 	b, err := proto.Marshal(FromScrub(want))
 	if err != nil {
