@@ -75,6 +75,7 @@ func (c *call) identifyBucket(b *store.Bucket) {
 	c.set(replicator.NativeHeader, "1")
 	c.set(replicator.ImportHeader, replicator.ImportProtocol)
 	c.set(replicator.SourcesHeader, "1")
+	c.set(replicator.DefaultLockHeader, "1")
 	if backend := c.s.replicas; backend != nil {
 		c.set(replicator.IdentityHeader, backend.Identity(b))
 		c.set(replicator.AssemblesHeader, "1")
@@ -120,7 +121,7 @@ func (c *call) replica(action string) (*store.Replica, error) {
 	if err != nil {
 		return nil, s3.E(s3.InvalidArgument, err.Error())
 	}
-	if r.Imported && !c.who.IsFullRoot() { // an import does not get the bucket's default retention
+	if r.Imported && !c.who.IsFullRoot() { // an import need not get the bucket's default retention
 		if ok, err := c.judge(&right{action: c.route.need, bucket: c.bucket, key: c.key, named: true}); err != nil {
 			return nil, err
 		} else if !ok {

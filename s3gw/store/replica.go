@@ -37,6 +37,8 @@ type Replica struct {
 	// gets no default retention, and never covers or replaces what a client wrote. As the null
 	// version it replaces an imported one, and needs no versioning.
 	Imported bool
+	// DefaultLock gives an imported version the default retention after all.
+	DefaultLock bool
 	// Source marks an imported version. It covers, replaces and changes no version with another mark.
 	// 0 is the mark of versions whose source is not known, and every source may continue those.
 	Source uint64
@@ -82,6 +84,6 @@ func (s *Store) putVersion(ctx context.Context, ch *keytxn.Change, r *Replica, m
 func (r *Replica) internal() *replicastore.Replica {
 	return &replicastore.Replica{
 		ID: r.ID, Modified: r.Modified, Null: r.Null, ETag: r.ETag, Tags: r.Tags, Lock: r.Lock.internal(), Stamps: replicastore.Stamps(r.Stamps),
-		KeepLonger: r.KeepLonger, Imported: r.Imported, Source: r.Source, Replaces: r.Replaces, Conditional: r.Conditional,
+		KeepLonger: r.KeepLonger, Imported: r.Imported, DefaultLock: r.DefaultLock, Source: r.Source, Replaces: r.Replaces, Conditional: r.Conditional,
 	}
 }

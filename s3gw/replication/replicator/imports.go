@@ -47,6 +47,13 @@ const (
 	UndoPrefix = "ashlar-import-undo-"
 )
 
+const (
+	// ParameterDefaultLock sets store.Replica.DefaultLock.
+	ParameterDefaultLock = "default-lock"
+	// DefaultLockHeader comes with ImportHeader from gateways that know it.
+	DefaultLockHeader = "X-Ashlar-Import-Default-Lock"
+)
+
 // FormatSource returns the text of store.Replica.Source.
 func FormatSource(source uint64) string { return fmt.Sprintf("%016x", source) }
 

@@ -99,6 +99,6 @@ func ParseReplica(q s3.Query) (*store.Replica, error) {
 		}
 		r.Replaces = &replaces
 	}
-	r.Modified, r.Conditional = time.Unix(0, modified), q.Has("conditional")
+	r.Modified, r.Conditional, r.DefaultLock = time.Unix(0, modified), q.Has("conditional"), q.Has(ParameterDefaultLock)
 	return r, nil
 }

@@ -42,6 +42,11 @@ type bucket struct {
 	// absent says that the destination lacks the bucket, which a dry run does not create. hasLocks says that
 	// the bucket there has object lock, or may have.
 	absent, hasLocks bool
+	protection
+	// foundVersioning is the destination's versioning, as the plan has found it. knowsDefaultLock says that
+	// its gateway can give a copy the default retention.
+	foundVersioning  string
+	knowsDefaultLock bool
 	// masksETags says that the destination's default is SSE-KMS, under which ETags are no digests.
 	masksETags bool
 	// keepsKMSKey says that the source is the destination itself, which has its keys.
@@ -276,7 +281,7 @@ func (b *bucket) prepare(ctx context.Context) error {
 // findDestination looks for the bucket at the destination. Source has the headers of the source's response
 // to the request for its versioning.
 func (b *bucket) findDestination(ctx context.Context, source http.Header) error {
-	own, _, err := b.to.do(ctx, b.call(http.MethodGet, "versioning", nil))
+	own, doc, err := b.to.do(ctx, b.call(http.MethodGet, "versioning", nil))
 	b.absent = signed.HasCode(err, "NoSuchBucket")
 	switch {
 	case b.absent:
@@ -288,6 +293,7 @@ func (b *bucket) findDestination(ctx context.Context, source http.Header) error 
 	case own.Get(replicator.IdentityHeader) == source.Get(replicator.IdentityHeader):
 		return errors.New("source and destination are the same bucket")
 	}
+	b.foundVersioning, b.knowsDefaultLock = versioningOf(doc), own.Get(replicator.DefaultLockHeader) != ""
 	return nil
 }
 

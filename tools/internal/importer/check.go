@@ -35,7 +35,7 @@ func (b *bucket) checkKey(ctx context.Context, k *key) (err error) {
 	if b.failed.has(k.name) {
 		return nil
 	}
-	m := match(k)
+	m := b.match(k)
 	if !k.lookedUp && (m.incomplete() || m.differs() || b.opt.Final && k.source == nil) {
 		if m, err = b.refresh(ctx, k, k.source); err != nil {
 			return err
@@ -93,7 +93,7 @@ func (b *bucket) refresh(ctx context.Context, k *key, known []version) (m matche
 	if k.copies, err = b.listCopies().only(ctx, k.name); err == nil {
 		err = b.lookUp(ctx, k)
 	}
-	return match(k), err
+	return b.match(k), err
 }
 
 // checkCurrent fails a key for which clients get something else than at the source.

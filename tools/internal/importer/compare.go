@@ -188,6 +188,9 @@ func (b *bucket) reconcile(ctx context.Context, p *pair) error {
 		}
 	}
 	want, err := b.sourceState(ctx, p, source, has.Get(headerTags) != "")
+	if err == nil && b.defaultLock && p.copy.Author == store.AuthorImport {
+		keepDefaultLock(want, has)
+	}
 	if err != nil || sameState(want, has) {
 		return err
 	}

@@ -54,12 +54,15 @@ func (b *bucket) read(method string, p *pair) s3client.Call {
 func (b *bucket) write(action string, p *pair, h http.Header) s3client.Call {
 	to := p.target
 	if to == nil {
-		to = &target{key: p.Key, mark: b.record.ID, null: p.ID == store.NullVersion, modified: p.LastModified}
+		to = &target{key: p.Key, mark: b.record.ID, null: p.copyIsNull(), modified: p.LastModified}
 	}
 	q := url.Values{replicator.Subresource: {action}, replicator.ParameterImport: {""}, replicator.ParameterSource: {to.mark}, "id": {p.id.String()},
 		"modified": {strconv.FormatInt(max(to.modified.UnixNano(), 0), 10)}}
 	if to.null {
 		q.Set("null", "")
+	}
+	if b.defaultLock && p.target == nil {
+		q.Set(replicator.ParameterDefaultLock, "")
 	}
 	if p.replaces != nil {
 		q.Set(replicator.ParameterReplaces, p.replaces.String())

@@ -22,8 +22,7 @@ type differingKeys struct {
 	known bool
 }
 
-func (d *differingKeys) note(k *key) {
-	m := match(k)
+func (d *differingKeys) note(k *key, m matched) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !m.incomplete() && len(m.extra) == 0 {

@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -143,14 +142,12 @@ func (b *bucket) prepareForFiles(ctx context.Context) error {
 		return err
 	}
 	b.hasLocks = has["object-lock"] != nil
-	if bytes.Contains(has["object-lock"], []byte("<DefaultRetention>")) {
-		b.changed("object-lock", "imported files do not get the default retention")
+	b.noteVersioning(versioningOf(has["versioning"]))
+	if err := b.useDefaultLock(has["object-lock"]); err != nil {
+		return err
 	}
 	if isPublic(has["policy"], b.name) {
 		b.changed("policy", "the bucket is public, whatever the permissions of the files are")
-	}
-	if versioningOf(has["versioning"]) == "Enabled" {
-		b.changed("versioning", "each file is the null version of its key, which a later run replaces if the file has changed")
 	}
 	return b.writeRecord(ctx)
 }

@@ -100,7 +100,7 @@
 //	              copy.go        the data of a version     batch.go         bulk writes of small ones
 //	              resume.go      interrupted downloads     chunks.go        interrupted uploads
 //	              check.go       its check                 compare.go       tags, locks and data
-//	              predict.go     a copy in a dry run
+//	              predict.go     a copy in a dry run       history.go       versioning that the source lacks
 //	removals      removal.go     their plan and execution  tally.go         whether they are plausible
 //	              shown.go       what --accept-removals covers
 //	undo          keep.go        the undo bucket           undo.go          restoring versions

@@ -93,6 +93,8 @@ type keptVersion struct {
 	Data string `json:"data,omitempty"`
 	// Successor is the id of the null version that has replaced it.
 	Successor string `json:"successor,omitempty"`
+	// HiddenBy is the id of the delete marker that the run has put on it, instead of removing it.
+	HiddenBy string `json:"hidden_by,omitempty"`
 }
 
 // keeper is the undo bucket of a run. It is created when the first thing is kept.
@@ -233,6 +235,15 @@ func (b *bucket) keepState(ctx context.Context, v *version, before, after http.H
 	return b.keep(ctx, b.keeper.numbered(folderStates), kept{Bucket: b.name, Source: b.record.ID, Version: entry})
 }
 
+// entryName lists the entries of a key together, the newest version first.
+func (b *bucket) entryName(v *version) string {
+	inverted := v.storedID()
+	for i := range inverted {
+		inverted[i] = ^inverted[i]
+	}
+	return fmt.Sprintf("%s/%x/%s", b.name, sha256.Sum256([]byte(v.Key)), inverted)
+}
+
 // keepVersion saves a version of the destination. successor is the null version that replaces it, or nil.
 func (b *bucket) keepVersion(ctx context.Context, v *version, successor *store.VersionID) error {
 	if !b.keeps() {
@@ -242,12 +253,7 @@ func (b *bucket) keepVersion(ctx context.Context, v *version, successor *store.V
 	if err != nil {
 		return err
 	}
-	// The entries of a key are listed together, the newest version first.
-	inverted := v.storedID()
-	for i := range inverted {
-		inverted[i] = ^inverted[i]
-	}
-	name := fmt.Sprintf("%s/%x/%s", b.name, sha256.Sum256([]byte(v.Key)), inverted)
+	name := b.entryName(v)
 	entry := describeVersion(v)
 	entry.Policy, entry.Rules = digestOf(string(b.access.has)), digestOf(b.rules.has)
 	if v.Author == store.AuthorLifecycle { // it comes back as an import's, which the next final run can remove

@@ -35,7 +35,7 @@ func (b *bucket) tell(kind string, v *version, reason string) {
 
 // importKey is the first pass over a key.
 func (b *bucket) importKey(ctx context.Context, k *key) error {
-	m := match(k)
+	m := b.match(k)
 	notForeign := func(v *version) bool { return !v.foreign() }
 	// A version that seems deleted may only be missing from this listing, so the key is looked up first.
 	if !k.lookedUp && (slices.ContainsFunc(m.extra, notForeign) || b.opt.Final && k.source == nil) && !b.isAsPlanned(k) {
@@ -43,7 +43,7 @@ func (b *bucket) importKey(ctx context.Context, k *key) error {
 			b.servesMore.Store(true)
 			return err
 		}
-		m = match(k)
+		m = b.match(k)
 	}
 	if !b.opt.Final { // a final run has counted in its plan
 		b.tally.count(k, &m)
@@ -115,12 +115,15 @@ func (b *bucket) importVersion(ctx context.Context, k *key, m *matched, p *pair)
 		// Only the metadata has changed, which gives the same id. The new copy needs a higher one.
 		replaced := p.id
 		old, p.copy = p.copy, nil
-		p.id = p.id.Above(replaced[:])
+		p.id, p.ordinary = p.id.Above(replaced[:]), p.ordinary || b.addsVersions
+		if p.ordinary && b.keepsHistory {
+			p.id = idAbove(p.id, old)
+		}
 	}
 	if err := b.keyConflict(k, m, p); err != nil {
 		return err
 	}
-	if p.ID == store.NullVersion && old != nil {
+	if p.copyIsNull() && old != nil {
 		if err := b.checkReplace(old, p, old == m.null); err != nil {
 			return err
 		} else if err := b.confirmListings(ctx); err != nil {
@@ -130,7 +133,7 @@ func (b *bucket) importVersion(ctx context.Context, k *key, m *matched, p *pair)
 	if err := b.beforeCopy(ctx, p.version); err != nil {
 		return err
 	}
-	if p.ID == store.NullVersion && old != nil && b.keepsReplaced(old, p) {
+	if p.copyIsNull() && old != nil && b.keepsReplaced(old, p) {
 		if err := b.keepVersion(ctx, old, &p.id); err != nil {
 			return fmt.Errorf("its earlier copy was not replaced: %w", err)
 		}
@@ -236,6 +239,8 @@ func (b *bucket) whyKept(ctx context.Context, k *key, m *matched, v *version, ha
 		return "only the destination has it; it was kept", nil
 	case m.mayHide(v):
 		return hiddenAtSource, nil
+	case b.hides(v):
+		return "", nil
 	case v.Author == store.AuthorEdited:
 		return "the source has deleted it; it was kept, because a client has changed its tags or lock", nil
 	case !hasCurrent:
@@ -262,6 +267,9 @@ func (b *bucket) handleExtra(ctx context.Context, k *key, m *matched, hasCurrent
 	if slices.ContainsFunc(k.copies, func(v version) bool { return v.foreign() }) {
 		b.noteOthers(k.name)
 	}
+	if (len(m.history) > 0 || slices.ContainsFunc(m.extra, b.hides)) && b.access.opensVersions(k.name) {
+		b.servesMore.Store(true)
+	}
 	var markers []*version
 	for _, v := range m.extra {
 		reason, err := b.whyKept(ctx, k, m, v, hasCurrent)
@@ -275,7 +283,7 @@ func (b *bucket) handleExtra(ctx context.Context, k *key, m *matched, hasCurrent
 			b.tally.removable.Add(1)
 			continue
 		case v.Author == store.AuthorLifecycle && len(kept) == 0 && served(k.source) != nil && m.covering([]*version{v}) != nil:
-			b.tell(Remove, v, whyRemoved(v))
+			b.tell(Remove, v, b.whyRemoved(v))
 			markers = append(markers, v)
 			continue
 		default:

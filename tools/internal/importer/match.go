@@ -17,6 +17,8 @@ type pair struct {
 	*version
 	id   store.VersionID
 	copy *version // nil if there is none
+	// ordinary says that the copy of a null version has an id of its own.
+	ordinary bool
 	// batcher is nil if the version must be sent alone.
 	batcher *batcher
 	// replaces is the null version that was kept for an undo, and the only one that the copy may replace.
@@ -41,9 +43,12 @@ func (p *pair) copyKey() string {
 	return p.Key
 }
 
+// copyIsNull reports whether the copy is the null version of the destination.
+func (p *pair) copyIsNull() bool { return p.ID == store.NullVersion && !p.ordinary }
+
 // copyID is the version id that clients see at the destination.
 func (p *pair) copyID() string {
-	if p.ID == store.NullVersion {
+	if p.copyIsNull() {
 		return p.ID
 	}
 	return p.id.String()
@@ -67,34 +72,42 @@ type matched struct {
 	extra []*version
 	// null is the destination's null version, if the source has another one. The copy replaces it.
 	null *version
+	// history are earlier copies and their delete markers, which only protection.keepsHistory separates from extra.
+	history []*version
 }
 
 // match pairs the versions of a key with their copies, and gives an id to each that has none.
 //
 // The first half of an id is a time, and the second a hash of the original, by which a copy is found. The
 // versions are taken oldest first, so that the ids ascend in the source's order even where its times are equal.
-func match(k *key) (m matched) {
+func (rules protection) match(k *key) (m matched) {
 	m.pairs = make([]pair, len(k.source))
 	free := make(map[[8]byte]*version, len(k.copies)) // the imported copies, by the hash in their id
-	for i := range k.copies {
-		if c := &k.copies[i]; c.imported() {
+	candidates := k.copies
+	if rules.keepsHistory { // an object that returns to an earlier state is written again
+		candidates = candidates[:newestImport(candidates)+1]
+	}
+	for i := len(candidates) - 1; i >= 0; i-- { // of two copies, the newer one counts
+		if c := &candidates[i]; c.imported() {
 			id := c.storedID()
 			free[[8]byte(id[8:])] = c
 		}
 	}
+	null := slices.IndexFunc(k.copies, func(v version) bool { return v.ID == store.NullVersion })
+	ordinary := rules.addsVersions && (null < 0 && rules.keepsHistory || null >= 0 && !k.copies[null].foreign())
 	taken := make(map[*version]bool, len(k.copies))
 	var last int64 // the latest time in the ids so far
 	for i := len(k.source) - 1; i >= 0; i-- {
-		p := pair{version: &k.source[i]}
+		p := pair{version: &k.source[i], ordinary: ordinary}
 		hash := sha256.Sum256(fmt.Append(nil, p.ID, " ", p.ETag, " ", p.LastModified.UnixMilli()))
 		copy(p.id[8:], hash[:])
 		c := free[[8]byte(hash[:8])]
 		if c == nil || !p.resembles(c) {
-			c = p.inexactCopy(k.copies)
+			c = p.inexactCopy(candidates, rules.keepsHistory)
 		}
 		// The copy of a null version counts only if it lies above the older versions. Otherwise it is written again.
 		if c != nil && !taken[c] && (p.ID != store.NullVersion || c.storedID().Time().UnixNano() > last || i == len(k.source)-1) {
-			p.id, p.copy, taken[c] = c.storedID(), c, true
+			p.id, p.copy, p.ordinary, taken[c] = c.storedID(), c, c.ID != store.NullVersion, true
 			last = max(last, p.id.Time().UnixNano())
 		} else {
 			last = max(last+1, p.LastModified.UnixNano())
@@ -102,7 +115,7 @@ func match(k *key) (m matched) {
 		}
 		m.pairs[i] = p
 	}
-	hasNull := slices.ContainsFunc(k.source, func(v version) bool { return v.ID == store.NullVersion })
+	hasNull := slices.ContainsFunc(m.pairs, func(p pair) bool { return p.copyIsNull() })
 	for i := range k.copies {
 		switch c := &k.copies[i]; {
 		case taken[c]:
@@ -113,23 +126,29 @@ func match(k *key) (m matched) {
 		}
 	}
 	m.raise(k.copies)
+	if rules.keepsHistory {
+		m.separateHistory(k)
+	}
 	return m
 }
 
 // resembles reports whether a version of the destination has the kind, size and time of this one.
 func (p *pair) resembles(c *version) bool {
-	return c.marker() == p.marker() && c.Size == p.Size && (c.ID == store.NullVersion) == (p.ID == store.NullVersion) &&
+	return c.marker() == p.marker() && c.Size == p.Size && (c.ID != store.NullVersion || p.ID == store.NullVersion) &&
 		(c.LastModified.Unix() == p.LastModified.Unix() || p.unlisted && p.marker())
 }
 
 // inexactCopy finds a copy by its ETag. The hash in its id does not match if the version's time came from a
-// listing in one run, and from a HEAD, which has only seconds, in the other.
-func (p *pair) inexactCopy(copies []version) *version {
+// listing in one run, and from a HEAD, which has only seconds, in the other. With anyID, an ordinary version
+// can be the copy of a null version.
+func (p *pair) inexactCopy(copies []version, anyID bool) *version {
 	if p.ID != store.NullVersion && !p.unlisted {
 		return nil
 	}
 	for i := range copies {
-		if c := &copies[i]; c.imported() && p.resembles(c) && c.ETag == p.ETag && (i == 0 || !p.unlisted || !p.marker()) {
+		c := &copies[i]
+		sameKind := anyID || (c.ID == store.NullVersion) == (p.ID == store.NullVersion)
+		if c.imported() && sameKind && p.resembles(c) && c.ETag == p.ETag && (i == 0 || !p.unlisted || !p.marker()) {
 			return c
 		}
 	}

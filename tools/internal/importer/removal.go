@@ -28,13 +28,14 @@ func (b *bucket) planRemovals(ctx context.Context) error {
 	}
 	lock, err := b.setting(ctx, b.to, "object-lock")
 	b.hasLocks = lock != nil || err != nil
+	b.noteVersioning(b.foundVersioning)
 	source := b.copyListing()
 	if source.tree != nil {
 		source.tree.again = true // a later pass reports the links
 	}
 	err = b.walk(ctx, []*listing{source}, func(ctx context.Context, k *key) error {
 		if b.root != nil {
-			b.differing.note(k)
+			b.differing.note(k, b.match(k))
 		}
 		err := b.planKey(ctx, k)
 		if ends(ctx, err) {
@@ -65,12 +66,12 @@ func (b *bucket) planRemovals(ctx context.Context) error {
 
 // planKey names the versions of a key that are to go, and adds them to the list of removals.
 func (b *bucket) planKey(ctx context.Context, k *key) error {
-	m := match(k)
+	m := b.match(k)
 	if slices.ContainsFunc(m.extra, func(v *version) bool { return !v.foreign() }) {
 		if err := b.lookUpForPlan(ctx, k); err != nil {
 			return err
 		}
-		m = match(k)
+		m = b.match(k)
 	}
 	b.tally.count(k, &m)
 	if old := m.null; old != nil && old.Author == store.AuthorImport {
@@ -92,7 +93,7 @@ func (b *bucket) planKey(ctx context.Context, k *key) error {
 			b.tally.staying.Store(true)
 			continue
 		}
-		b.tell(Remove, v, whyRemoved(v))
+		b.tell(Remove, v, b.whyRemoved(v))
 		b.tally.removals.add(v)
 		if v.imported() && v.Source == noMark && b.unknownVersions() != unknownOwn {
 			b.tally.unknown.add(v)
@@ -143,12 +144,14 @@ const (
 	replacesUnknown = "the source's newer object replaces it; " + ofUnknownSource
 )
 
-func whyRemoved(v *version) string {
+func (b *bucket) whyRemoved(v *version) string {
 	reason := "the source has deleted this version"
 	if v.Author == store.AuthorLifecycle {
 		return "a lifecycle rule made this delete marker at the destination"
 	} else if v.marker() {
 		reason = "the source has deleted this delete marker"
+	} else if b.hides(v) {
+		reason = "the source has deleted it; a delete marker hides it, and its versions stay"
 	}
 	if v.Source == noMark {
 		reason += "; " + ofUnknownSource
@@ -289,11 +292,17 @@ func (b *bucket) removeVersions(ctx context.Context, versions []*version) error 
 	}
 	for _, v := range slices.Backward(versions) {
 		var err error
-		if b.opt.Final {
-			err = b.keepVersion(ctx, v, nil)
-		}
-		if err == nil && !b.opt.DryRun {
-			err = b.removeVersion(ctx, v)
+		switch {
+		case b.opt.DryRun:
+		case b.hides(v):
+			err = b.hideVersion(ctx, v)
+		default:
+			if b.opt.Final {
+				err = b.keepVersion(ctx, v, nil)
+			}
+			if err == nil {
+				err = b.removeVersion(ctx, v)
+			}
 		}
 		if err != nil {
 			b.servesMore.Store(true)

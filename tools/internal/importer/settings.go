@@ -111,7 +111,7 @@ func (b *bucket) copyVersioning(ctx context.Context, want string) error {
 		if doc == nil && lock != nil { // object lock cannot be disabled, so only an imported default retention goes
 			b.changed("object-lock", "it stays enabled at the destination")
 			if has, _ := valueOf("object-lock", lock); !b.owns("object-lock", has) {
-				return nil
+				return b.useDefaultLock(lock)
 			}
 			doc = []byte(lockOnDoc)
 		}
@@ -131,10 +131,11 @@ func (b *bucket) setVersioning(ctx context.Context, want string) error {
 	}
 	owner, err := b.review(ctx, "versioning", has)
 	shared := !b.record.Created || len(b.others) > 0
+	b.noteVersioning(has)
 	switch {
 	case err != nil || has == want:
 		return err
-	case want == "" || has == "Enabled" && (b.hasLocks || shared || !owner.mayChange()):
+	case want == "" || b.staysEnabled(has):
 		b.changed("versioning", "it stays "+strings.ToLower(has)+" at the destination")
 		return nil
 	case !owner.mayChange():

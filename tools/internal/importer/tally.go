@@ -133,8 +133,12 @@ func (t *tally) count(k *key, m *matched) {
 		}
 	}
 	for i := range k.copies {
-		if c := &k.copies[i]; c.imported() && !c.marker() {
+		c := &k.copies[i]
+		if c.imported() && !c.marker() {
 			t.earlier.Add(1)
+		}
+		if c.imported() && m.history != nil { // history must not make a loss look small
+			break
 		}
 	}
 	for _, v := range m.extra {

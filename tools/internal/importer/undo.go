@@ -384,6 +384,9 @@ func (u *undo) restoreVersion(ctx context.Context, entry kept) error {
 	if err != nil {
 		return err
 	}
+	if v.HiddenBy != "" {
+		return u.unhide(ctx, t, entry, copies)
+	}
 	var successor *version
 	for i := range copies {
 		c := &copies[i]

@@ -133,6 +133,16 @@ type expired struct {
 	moves       bool // one is due for another storage class
 }
 
+// coversSince returns when a version made its predecessor noncurrent. An imported file keeps its modification
+// time, which can be years earlier, so its id says that.
+func coversSince(m *row.Object) time.Time {
+	since := rowconv.FromNS(m.ModifiedNs)
+	if m.GetReplication().GetImported() && row.VersionID(m.Version).Time().After(since) {
+		return row.VersionID(m.Version).Time()
+	}
+	return since
+}
+
 // expireOld deletes older versions that are due, up to visitDrops of them, and
 // finds out when others will be.
 //
@@ -142,7 +152,7 @@ func (s *Service) expireOld(ctx context.Context, ch *keytxn.Change, next *keytxn
 	if ch.Versioning == row.Bucket_NEVER {
 		return x, nil
 	}
-	since, newer := rowconv.FromNS(ch.Current.Row.ModifiedNs), 0
+	since, newer := coversSince(ch.Current.Row), 0
 	var reasons []*meta.Row // of the next deletion, unless an earlier one has them
 	for page, err := range s.DB.In(ch.Partition).Pages(ctx, metadb.Under(ch.Partition.OldObjects(ch.Key), visitRows)) {
 		if err != nil {
@@ -157,7 +167,7 @@ func (s *Service) expireOld(ctx context.Context, ch *keytxn.Change, next *keytxn
 			v := rowconv.LifecycleVersion(ch.Key, m)
 			due := ch.Rules.Noncurrent(v, since, newer, s.Txns.Days).At
 			move := ch.Rules.NoncurrentTransition(v, since, newer, ch.At, s.Txns.Days)
-			since, newer = rowconv.FromNS(m.ModifiedNs), newer+1
+			since, newer = coversSince(m), newer+1
 			gone, err := s.expireOne(ctx, ch, r, m, due, next, &x)
 			if err != nil {
 				return x, err

@@ -45,7 +45,7 @@ type Change struct {
 	Repeated     bool           // an earlier attempt was disturbed
 	Bucket       *catalog.Bucket
 	ForeignID    bool           // the version has its id from elsewhere, where another key may have it too
-	Imported     bool           // the version moves here from another store, and gets no default retention
+	OwnLock      bool           // the version moves here with its lock, and gets no default retention
 	Pass         writegate.Pass // who writes, in a paired cluster
 	HoldLifted   bool           // the primary site has lifted the legal hold
 	Inserted     bool           // it stores a version of the other site

@@ -169,7 +169,7 @@ func (ch *Change) ApplyLock(ctx context.Context, m *row.Object) error {
 		return nil
 	case ch.Versioning != row.Bucket_LOCKED:
 		return storeerr.ErrNoObjectLock
-	case m.Lock.GetMode() != row.Lock_NONE, ch.Imported:
+	case m.Lock.GetMode() != row.Lock_NONE, ch.OwnLock:
 		return nil
 	}
 	b, err := ch.s.Catalog.Read(ctx, ch.BucketName)

@@ -47,6 +47,8 @@ type Replica struct {
 	// gets no default retention, and never covers or replaces what a client wrote. As the null
 	// version it replaces an imported one, and needs no versioning.
 	Imported bool
+	// DefaultLock gives an imported version the default retention after all.
+	DefaultLock bool
 	// Source marks an imported version. It covers, replaces and changes no version with another mark.
 	// 0 is the mark of versions whose source is not known, and every source may continue those.
 	Source uint64
@@ -249,7 +251,7 @@ func (s *Service) Delete(ctx context.Context, bucketName, key string, id row.Ver
 // Put is Put for a version that has its id. It takes nothing away but an imported null version.
 func (s *Service) Put(ctx context.Context, ch *keytxn.Change, r *Replica, m *row.Object, c content.Content) error {
 	cur := ch.Current.Row
-	ch.ForeignID, ch.Imported = true, r.Imported
+	ch.ForeignID, ch.OwnLock = true, r.Imported && !r.DefaultLock
 	if err := s.admitReplica(ctx, ch, r, m); err != nil {
 		return err
 	}
