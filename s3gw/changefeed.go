@@ -2,7 +2,6 @@ package s3gw
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 
 	"ashlar/s3gw/changes"
@@ -67,14 +66,28 @@ func setChanges(c *call) error {
 	default:
 		return invalidArgument(changes.Subresource, action, "Want start or stop.")
 	}
-	r, err := changes.ParseReader(c.query)
+	before, err := c.s.backend.Setting(c.ctx, string(c.bucket), changes.Reader)
 	if err != nil {
-		return s3.E(s3.InvalidArgument, err.Error())
+		return withBucket(err, c.bucket)
 	}
-	setting := fmt.Appendf(nil, "keep=%v keep-changes=%d", r.Keep, r.KeepChanges)
-	if err := c.subscribe(r, func(store.Access) ([]byte, error) { return setting, nil }); err != nil {
+	r, err := changes.ParseLimits(string(before))
+	if err != nil {
 		return err
 	}
+	if r, err = changes.ParseReader(c.query, r); err != nil {
+		return s3.E(s3.InvalidArgument, err.Error())
+	}
+	limits := changes.Limits(r)
+	err = c.subscribe(r, func(a store.Access) ([]byte, error) {
+		if now := string(a.Setting(changes.Reader)); now != string(before) && now != limits {
+			return nil, s3.E(s3.OperationAborted, "Another request has changed the limits meanwhile. Try again.")
+		}
+		return []byte(limits), nil
+	})
+	if err != nil {
+		return err
+	}
+	c.set(changes.LimitsHeader, limits)
 	return c.empty(http.StatusNoContent)
 }
 

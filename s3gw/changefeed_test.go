@@ -72,4 +72,12 @@ func TestChangesOverHTTP(t *testing.T) {
 	for _, query := range []string{"", "=start&keep=1s", "=start&keep=999999d", "=start&keep-changes=0"} {
 		s.call("POST", route+query, "").want(t, 400, "InvalidArgument")
 	}
+	for _, step := range [][2]string{
+		{"&keep=30d", "keep=720h0m0s keep-changes=100000000"}, {"&keep-changes=5", "keep=720h0m0s keep-changes=5"},
+		{"", "keep=720h0m0s keep-changes=5"}, {"&keep=1h", "keep=1h0m0s keep-changes=5"},
+	} {
+		if got := s.call("POST", route+"=start"+step[0], "").header.Get(changes.LimitsHeader); got != step[1] {
+			t.Errorf("after a start with %q, the limits are %q, want %q", step[0], got, step[1])
+		}
+	}
 }

@@ -104,9 +104,30 @@ func (r *Request) Check() error {
 	return err
 }
 
-// ParseReader reads for how long, and how many, changes are to be kept.
-func ParseReader(q Parameters) (r store.Reader, err error) {
-	r = store.Reader{Name: Reader, Keep: KeepDefault, KeepChanges: KeepChangesDefault}
+// LimitsHeader has the Limits in the response to a start.
+const LimitsHeader = "X-Ashlar-Changes-Limits"
+
+// Limits returns the bucket's setting for a reader.
+func Limits(r store.Reader) string {
+	return fmt.Sprintf("keep=%v keep-changes=%d", r.Keep, r.KeepChanges)
+}
+
+// ParseLimits reads what Limits returns. An empty string stands for the defaults.
+func ParseLimits(text string) (store.Reader, error) {
+	r := store.Reader{Name: Reader, Keep: KeepDefault, KeepChanges: KeepChangesDefault}
+	if text == "" {
+		return r, nil
+	}
+	var keep string
+	_, err := fmt.Sscanf(text, "keep=%s keep-changes=%d", &keep, &r.KeepChanges)
+	if err == nil {
+		r.Keep, err = time.ParseDuration(keep)
+	}
+	return r, err
+}
+
+// ParseReader reads for how long, and how many, changes are to be kept. A limit that q omits is that of r.
+func ParseReader(q Parameters, r store.Reader) (_ store.Reader, err error) {
 	if text := q.Value("keep"); text != "" {
 		if r.Keep, err = ParseSpan(text); err != nil || r.Keep < keepMin {
 			return r, fmt.Errorf("keep is %.40q: want a minute to 106751d, such as 12h or 30d", text)

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"math"
 
@@ -34,11 +35,17 @@ const QuotaMax = math.MaxInt64
 // what is above the quota lets nothing be added until enough was deleted. Errors:
 // ErrNoSuchBucket; kinds besides: Invalid, Unavailable (the quota may be in force or not).
 func (s *Store) SetQuota(ctx context.Context, name string, q Quota) error {
+	return s.ChangeQuota(ctx, name, &q.Bytes, &q.Objects)
+}
+
+// ChangeQuota is SetQuota that keeps a limit which is nil.
+func (s *Store) ChangeQuota(ctx context.Context, name string, bytes, objects *uint64) error {
 	s = s.forContext(ctx)
-	if q.Bytes > QuotaMax || q.Objects > QuotaMax {
+	if bytes != nil && *bytes > QuotaMax || objects != nil && *objects > QuotaMax {
 		return fail("set quota", name, invalid("a quota is at most %d", int64(QuotaMax)))
 	}
 	err := s.catalog.Change(ctx, name, func(_ *catalog.Bucket, rec *row.Bucket) error {
+		q := Quota{Bytes: *cmp.Or(bytes, new(rec.Quota.GetBytes())), Objects: *cmp.Or(objects, new(rec.Quota.GetObjects()))}
 		rec.Quota = nil
 		if q != (Quota{}) {
 			rec.Quota = &row.Quota{Bytes: q.Bytes, Objects: q.Objects}

@@ -35,23 +35,28 @@ func bucketQuotaCommand() *cobra.Command {
 A quota is exact: once this command returns, a write that would exceed it is rejected with
 QuotaExceeded (403). All versions and the parts of uploads count, with their sizes before
 compression, and delete markers count as objects. Existing objects stay, and deletes always
-work. If you give only one of --max-bytes and --max-objects, the other limit is removed.
---max-objects 0 means no limit.`,
+work. A limit that you omit stays, and 0 removes one.`,
 		Args: exactArgs(1, "a bucket"),
 	}
 	arguments := func(args []string) ([]string, error) {
+		given := func(flag string, n uint64) *uint64 {
+			if none || cmd.Flags().Changed(flag) {
+				return &n
+			}
+			return nil
+		}
 		set := cmd.Flags().Changed("max-bytes") || cmd.Flags().Changed("max-objects")
 		if set && none {
 			return nil, exit.Errorf(exit.Usage, "--none goes with neither --max-bytes nor --max-objects")
 		}
 		if set || none {
-			return operate.QuotaArgs(args[0], uint64(bytes), objects), nil
+			return operate.QuotaArgs(args[0], given("max-bytes", uint64(bytes)), given("max-objects", objects)), nil
 		}
 		return args, nil
 	}
 	asking(cmd, operate.BucketQuota, &operate.Filled{}, arguments)
 	f := cmd.Flags()
-	f.Var(sizeFlag{&bytes}, "max-bytes", "maximum size, for example 10TB")
+	f.Var(sizeLimitFlag{sizeFlag{&bytes}}, "max-bytes", "maximum size, for example 10TB")
 	f.Uint64Var(&objects, "max-objects", 0, "maximum number of objects")
 	f.BoolVar(&none, "none", false, "remove the quota")
 	return cmd

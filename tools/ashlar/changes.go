@@ -67,7 +67,7 @@ tags or locks. Starting, also by a read, and stopping need ashlar:SetBucketChang
 	f.Var(momentFlag{&o.req.Until}, "until", "only changes before this time")
 	f.StringVar(&o.req.Actor, "actor", "", "only changes by this user or session, by `name` or ARN; root for an account's own key")
 	f.StringVar(&o.req.Gateway, "gateway", "", "only changes through the gateway of this `name`")
-	f.BoolVar(&o.start, "start", false, "start recording, or change how much is kept; a limit that you omit gets its default")
+	f.BoolVar(&o.start, "start", false, "start recording, or change how much is kept; a limit that you omit stays")
 	f.BoolVar(&o.stop, "stop", false, "stop recording, and drop what is kept")
 	f.DurationVar(&o.keep, "keep-for", changes.KeepDefault, "with --start: keep changes for this `duration`")
 	f.Uint64Var(&o.keepChanges, "keep-changes", changes.KeepChangesDefault, "with --start: maximum number of changes to keep")
@@ -105,10 +105,18 @@ func (o *changesFlags) run(cmd *cobra.Command, c *signed.Client, bucket string) 
 }
 
 func (o *changesFlags) startFeed(cmd *cobra.Command, c *signed.Client, bucket string) error {
-	if err := feed.Start(cmd.Context(), c, bucket, o.keep, o.keepChanges); err != nil {
+	keep, keepChanges := &o.keep, &o.keepChanges
+	if !cmd.Flags().Changed("keep-for") {
+		keep = nil
+	}
+	if !cmd.Flags().Changed("keep-changes") {
+		keepChanges = nil
+	}
+	limits, err := feed.Change(cmd.Context(), c, bucket, keep, keepChanges)
+	if err != nil {
 		return fmt.Errorf("start recording: %w", err)
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "%s: changes are recorded and kept for %s, %d at most; `ashlar changes %[1]s --stop` ends that\n", bucket, ui.ExactDuration(o.keep), o.keepChanges)
+	fmt.Fprintf(cmd.ErrOrStderr(), "%s: changes are recorded and kept for %s, %d at most; `ashlar changes %[1]s --stop` ends that\n", bucket, ui.ExactDuration(limits.Keep), limits.KeepChanges)
 	return nil
 }
 

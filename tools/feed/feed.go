@@ -7,6 +7,7 @@ package feed
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,11 +18,13 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/changes"
+	"ashlar/s3gw/store"
 	"ashlar/tools/signed"
 )
 
 const (
 	retryEvery = time.Second
+	startMax   = time.Minute
 	// retriesMax bounds the attempts without a new position of a reader that does not follow.
 	retriesMax = 10
 )
@@ -31,7 +34,30 @@ func NotRecorded(err error) bool { return signed.HasCode(err, "NoSuchConfigurati
 
 // Start has the changes of a bucket recorded, or changes how many are kept.
 func Start(ctx context.Context, c *signed.Client, bucket string, keep time.Duration, keepChanges uint64) error {
-	return c.Do(ctx, http.MethodPost, bucket, url.Values{changes.Subresource: {"start"}, "keep": {keep.String()}, "keep-changes": {fmt.Sprint(keepChanges)}})
+	_, err := Change(ctx, c, bucket, &keep, &keepChanges)
+	return err
+}
+
+// Change is Start that leaves a limit which is nil as it is. It returns the limits that apply.
+func Change(ctx context.Context, c *signed.Client, bucket string, keep *time.Duration, keepChanges *uint64) (store.Reader, error) {
+	q := url.Values{changes.Subresource: {"start"}}
+	if keep != nil {
+		q.Set("keep", keep.String())
+	}
+	if keepChanges != nil {
+		q.Set("keep-changes", fmt.Sprint(*keepChanges))
+	}
+	ctx, cancel := context.WithTimeout(ctx, startMax)
+	defer cancel()
+	resp, err := c.Send(ctx, signed.Call{Method: http.MethodPost, Bucket: bucket, Query: q})
+	if err != nil {
+		return store.Reader{}, err
+	}
+	resp.Body.Close()
+	r, err := changes.ParseLimits(resp.Header.Get(changes.LimitsHeader))
+	// A gateway of version 6 sends no header, and uses the defaults for what is omitted.
+	r.Keep, r.KeepChanges = *cmp.Or(keep, &r.Keep), *cmp.Or(keepChanges, &r.KeepChanges)
+	return r, err
 }
 
 // Stop ends what Start began.

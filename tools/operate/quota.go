@@ -23,9 +23,18 @@ type Filled struct {
 	Objects   int64 `json:"objects"`
 }
 
-// QuotaArgs are the arguments of BucketQuota that change it.
-func QuotaArgs(bucket string, bytes, objects uint64) []string {
-	return []string{bucket, strconv.FormatUint(bytes, 10), strconv.FormatUint(objects, 10)}
+// unchanged stands for a limit that stays as it is.
+const unchanged = "unchanged"
+
+// QuotaArgs are the arguments of BucketQuota that change it. A limit that is nil stays.
+func QuotaArgs(bucket string, bytes, objects *uint64) []string {
+	args := []string{bucket, unchanged, unchanged}
+	for i, n := range []*uint64{bytes, objects} {
+		if n != nil {
+			args[1+i] = strconv.FormatUint(*n, 10)
+		}
+	}
+	return args
 }
 
 // quota sets the quota if args say one, and tells how far it is used.
@@ -34,14 +43,18 @@ func (c *Cluster) quota(ctx context.Context, args []string) (*Filled, error) {
 	defer s.Close()
 	name := args[0]
 	if len(args) == 3 {
-		var q store.Quota
-		for i, n := range []*uint64{&q.Bytes, &q.Objects} {
-			var err error
-			if *n, err = strconv.ParseUint(args[1+i], 10, 64); err != nil {
+		var limits [2]*uint64
+		for i, text := range args[1:] {
+			if text == unchanged {
+				continue
+			}
+			n, err := strconv.ParseUint(text, 10, 64)
+			if err != nil {
 				return nil, err
 			}
+			limits[i] = &n
 		}
-		if err := s.SetQuota(ctx, name, q); err != nil {
+		if err := s.ChangeQuota(ctx, name, limits[0], limits[1]); err != nil {
 			return nil, err
 		}
 	}

@@ -52,7 +52,7 @@ var settings = []*setting{
 	{key: "reads", subresource: "x-ashlar-reads", decode: decodeReads},
 	{key: "quota", question: operate.BucketQuota, decode: decodeQuota,
 		arguments: func(name string, b *bucket) []string {
-			return operate.QuotaArgs(name, uint64(b.Quota.Bytes), uint64(b.Quota.Objects))
+			return operate.QuotaArgs(name, new(uint64(b.Quota.Bytes)), new(uint64(b.Quota.Objects)))
 		}},
 	{key: "class", question: operate.BucketClass, decode: decodeClass, byDefault: topology.Standard,
 		arguments: func(name string, b *bucket) []string { return []string{name, *b.Class} }},
