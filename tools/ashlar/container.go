@@ -39,6 +39,7 @@ the volume at /data. The environment configures it:
   ASHLAR_DAEMON_CONFIG                   further lines of daemon.toml
   ASHLAR_KEYRING_FILE                    the encryption keys (default: created at the first start)
   ASHLAR_PREVIOUS_KEY                    for one start after a change of the key that seals the volume
+  ASHLAR_ACCEPT_ERASURE                  devices whose unknown content the first start may overwrite
   ASHLAR_ACCEPT_NO_FLUSH                 true accepts a volume that does not flush
   ASHLAR_PROBE_LISTEN                    address of /live and /ready
   ASHLAR_METRICS                         true serves /metrics on the ports 7103, 7203 and 9100

@@ -124,6 +124,9 @@ func newDiskRow(f diskmgr.Found, smartDir string) diskRow {
 	if why := drives.Caution(f); why != "" {
 		row.Why = "it " + why + ", and may hold data"
 	}
+	if drives.UnknownContent(f) != "" {
+		row.Why += ": claim with --accept-erasure " + diskmgr.ConsentName(f.Device)
+	}
 	if facts, ok := smart.Read(smartDir, cmp.Or(f.Label.Serial, f.Device.Serial), time.Now()); ok {
 		row.Smart = &facts
 	}

@@ -20,9 +20,9 @@ func diskClaimCommand() *cobra.Command {
 
 Each gets the next free name on its host (HOST/dNN) and keeps it. One that does not match "disks"
 in the daemon's configuration is added there. A device with a partition table, a file system or
-another known format is rejected with the reason and left untouched, unless --accept-erasure names
-its serial number. --all-blank also skips a device that is removable or looks encrypted, unless
-"disks" lists its path. A pattern or "auto" is not enough.
+anything but zeros in its first MiB is rejected with the reason and left untouched, unless
+--accept-erasure names its serial number. --all-blank also skips a removable device, unless "disks"
+lists its path. A pattern or "auto" is not enough.
 
 A directory can take the place of a device. Its disk is a file that takes space as it fills.
 
@@ -103,9 +103,9 @@ directory. It defaults to the only blank drive, or the blank one in the old disk
 
 The command asks first if the old disk is healthy, if a smaller drive costs usable capacity, or
 if it has itself chosen a directory, or a drive outside "disks". It also asks if it has chosen a
-drive that is removable or looks encrypted. With --yes, you must name the DEVICE if the old disk is
-healthy, or if the command would make such a choice. A drive that cannot hold its share of the data
-is rejected.
+removable drive. With --yes, you must name the DEVICE if the old disk is healthy, or if the command
+would make such a choice. A drive that cannot hold its share of the data is rejected, and one with
+any content needs --accept-erasure.
 
 Leave an old drive that still responds plugged in. It is renamed to "DISK (replaced)", and its data
 is copied. It serves reads until "ashlar status" says that it is safe to pull.`,

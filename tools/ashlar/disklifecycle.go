@@ -61,7 +61,8 @@ The test writes random data, reads it back, and prints the rates and the SMART d
 after. It fails with exit code 1 if a block cannot be written or read, if one has wrong bytes, or
 if SMART reports a problem or new errors. The drive is blank again afterwards.
 
-A device that is in use or has a known format is rejected. The test needs no cluster.`,
+A device that is in use or has a known format is rejected, and with --yes also one with unknown
+content. The test needs no cluster.`,
 		Example: "  ashlar disk test /dev/sdg",
 		Args:    exactArgs(1, "a device"),
 		RunE: func(cmd *cobra.Command, args []string) error {

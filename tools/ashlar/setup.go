@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -36,10 +37,11 @@ the command for the other servers.
 Clients use HTTPS with the cluster's own CA, and a printed line makes another machine trust it.
 HTTP is on loopback only. --https moves a server that serves HTTP to other machines to this state.
 
-A disk that is not blank is never claimed. Running setup again is safe: it continues after a
-failure, and prints the root key and, on a placement member, a new token. In a later run, --address,
---listen, --https, --console and the --tls flags change the configuration and restart the services
-that need it. The --alert flags work in any run, apply to the entire cluster, and send a test message.
+A disk with a known format is never claimed, and one with unknown content needs --accept-erasure.
+Running setup again is safe: it continues after a failure, and prints the root key and, on a
+placement member, a new token. In a later run, --address, --listen, --https, --console and the --tls
+flags change the configuration and restart the services that need it. The --alert flags work in any
+run, apply to the entire cluster, and send a test message.
 A later run claims no additional disks: use "ashlar disk claim" for those.
 
 --recover brings back a server that has lost its system disk, from its data disks. A single
@@ -100,6 +102,9 @@ installation and makes its disks blank. It does not overwrite the objects' bytes
 			if startOver {
 				return exit.ByKind(setup.StartOver(cmd.Context(), machine, erase, o.Confirm, progress))
 			}
+			if erase != "" {
+				o.AcceptErasure = strings.Split(erase, ",")
+			}
 			result, err := setup.Run(cmd.Context(), machine, o, progress)
 			if err != nil {
 				return exit.ByKind(recoveryError(cmd, err))
@@ -119,7 +124,7 @@ installation and makes its disks blank. It does not overwrite the objects' bytes
 	f.BoolVar(&o.AcceptDataLoss, "accept-data-loss", false, "with --recover: continue despite the losses that the findings list")
 	f.BoolVar(&o.AcceptMissingKeys, "accept-missing-keys", false, "with --recover: continue although the keyring does not open everything")
 	f.BoolVar(&startOver, "start-over", false, "remove this installation, after saying what is lost")
-	f.StringVar(&erase, "accept-erasure", "", "with --start-over: erase the installation with this `NAME`, and its objects")
+	f.StringVar(&erase, "accept-erasure", "", "erase the unknown content of the disks with these serial numbers, separated by commas; with --start-over, the installation with this `NAME`")
 	f.IntVar(&o.Servers, "servers", 0, "number of servers that form the cluster (default 1)")
 	f.StringVar(&code, "code", "", "erasure code, such as 4+2 (default: proposed for the disks and servers)")
 	f.StringVar(&o.Cluster, "cluster", "", "name of the cluster (default main)")
@@ -150,9 +155,7 @@ func checkSetupFlags(cmd *cobra.Command, recovering, startOver bool) (err error)
 		switch name := currentName(f); {
 		case startOver && name != "start-over" && name != "accept-erasure" && name != "yes":
 			err = fmt.Errorf("--%s has no effect with --start-over: run `ashlar setup` with it afterwards", name)
-		case name == "accept-erasure" && !startOver:
-			err = errors.New("--accept-erasure needs --start-over")
-		case recovering && (name == "capacity" || name == "accept-no-flush"):
+		case recovering && (name == "capacity" || name == "accept-erasure" || name == "accept-no-flush"):
 			err = fmt.Errorf("--%s has no effect with --recover", name)
 		case !recovering && (name == "keyring" || name == "accept-data-loss" || name == "accept-missing-keys"):
 			err = fmt.Errorf("--%s needs --recover", name)

@@ -30,6 +30,7 @@ type environment struct {
 	minio             *minioserver.Settings
 	buckets           []minioserver.Bucket
 	acceptNoFlush     bool
+	acceptErasure     []string
 	capacity          int64
 	code              ashlar.Code // of a single container
 	keyring           *givenKeyring
@@ -95,6 +96,7 @@ func readEnvironment(getenv func(string) string, minio *minioserver.Settings) (e
 		}
 	}
 	e.acceptNoFlush = getenv("ASHLAR_ACCEPT_NO_FLUSH") == "true"
+	e.acceptErasure = splitList(getenv("ASHLAR_ACCEPT_ERASURE"))
 	if text := getenv("ASHLAR_CAPACITY"); text != "" {
 		if e.capacity, err = ashlar.ParseSize(text); err != nil {
 			return e, invalid("ASHLAR_CAPACITY: %w", err)

@@ -151,6 +151,7 @@ func (c *container) chooseStorage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	c.Options.AcceptErasure = c.env.acceptErasure
 	seen := map[uint64]string{}
 	for _, f := range found {
 		var st unix.Stat_t
@@ -161,6 +162,8 @@ func (c *container) chooseStorage(ctx context.Context) error {
 		case diskmgr.InDirectory(path) && (f.State == diskmgr.Blank || os.IsNotExist(err) || err == nil && st.Size == 0): // createInDirectories checks it
 		case f.State != diskmgr.Blank || err != nil || unix.Access(path, unix.W_OK) != nil:
 			return denied("%s. No device was changed", problem(f))
+		case c.NeedsConsent(f) != "":
+			return denied("%s %s, and may hold data. To overwrite it, add its path to ASHLAR_ACCEPT_ERASURE. No device was changed", path, c.NeedsConsent(f))
 		case f.Device.Bytes < diskBytesMin:
 			return invalid("%s is smaller than %s", path, ashlar.ExactSize(diskBytesMin))
 		case st.Rdev != 0 && seen[st.Rdev] != "":

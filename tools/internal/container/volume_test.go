@@ -65,3 +65,20 @@ func TestAFaultyVolumeGetsARemedy(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownContentStopsAFirstStart(t *testing.T) {
+	path := t.TempDir() + "/device"
+	if err := errors.Join(os.WriteFile(path, []byte("an archive"), 0o600), os.Truncate(path, diskBytesMin)); err != nil {
+		t.Fatal(err)
+	}
+	c := &container{Installer: setup.Installer{Machine: &setup.Machine{Devices: func(ctx context.Context, id ashlar.ClusterID) ([]diskmgr.Found, error) {
+		return diskmgr.Examine(ctx, []string{path}, id), nil
+	}}}}
+	c.env.code = ashlar.Code{K: 4, M: 2} // which ends the start after the devices are checked
+	for accepted, want := range map[string]string{"": "ASHLAR_ACCEPT_ERASURE", "/dev/other": "ASHLAR_ACCEPT_ERASURE", path: "ASHLAR_CODE"} {
+		c.env.acceptErasure = splitList(accepted)
+		if err := c.chooseStorage(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("with consent for %q: %v", accepted, err)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 
 	"ashlar"
@@ -56,6 +57,7 @@ func (r *Installer) ChooseDisks(ctx context.Context, cluster ashlar.ClusterID) (
 		return 0, err
 	}
 	paths, named := diskmgr.Places(r.Options.Disks)
+	var unknown []diskmgr.Found
 	for _, path := range paths {
 		i := slices.IndexFunc(found, func(f diskmgr.Found) bool { return f.Device.Path == drives.Resolve(path) })
 		switch _, proposed := mounts[drives.Resolve(path)]; {
@@ -66,7 +68,12 @@ func (r *Installer) ChooseDisks(ctx context.Context, cluster ashlar.ClusterID) (
 			return 0, invalid("--disk %s: this server has no such disk. Name an entire disk, which `ashlar disk list --all` shows, or a directory that exists", path)
 		case found[i].State != diskmgr.Blank && found[i].State != diskmgr.Ours:
 			return 0, denied("--disk %s is not blank, and setup claims blank disks only: %s", path, found[i].Why)
+		case r.NeedsConsent(found[i]) != "":
+			unknown = append(unknown, found[i])
 		}
+	}
+	if err := r.checkErasure(found, unknown); err != nil {
+		return 0, err
 	}
 	// A disk that may hold data needs a name or a pattern. "auto" matches every disk, and is neither.
 	chosen, _ := diskmgr.Places(slices.DeleteFunc(slices.Clone(r.Options.Disks), func(p string) bool { return p == diskmgr.Auto }))
@@ -87,17 +94,16 @@ func (r *Installer) ChooseDisks(ctx context.Context, cluster ashlar.ClusterID) (
 			return o.Device.WWN == d.WWN && o.Device.Serial == d.Serial && o.Device.Path < d.Path
 		}):
 			state = "not used: a second path to the same disk"
+		case r.NeedsConsent(f) != "":
+			state = "not used: it " + drives.UnknownContent(f) + "; to overwrite it, add --accept-erasure " + ui.ShellWord(diskmgr.ConsentName(d))
 		default:
 			why := drives.Caution(f)
-			if why != "" && !slices.ContainsFunc(chosen, leadsHere) {
+			if why != "" && !slices.ContainsFunc(chosen, leadsHere) && !r.acceptsErasure(f) {
 				state = "not used: it " + why + "; name it with --disk"
 				break
 			}
-			if some, _ := drives.Leftovers(d.Path); some {
-				state = "blank, but not empty: it has data in no known format"
-			}
 			if why != "" {
-				state += "; it " + why
+				state = "will be overwritten; it " + why
 			}
 			r.Record.Unclaimed = append(r.Record.Unclaimed, Disk{d.Path, d.Serial, d.Bytes, mounts[d.Path]})
 		}
@@ -116,6 +122,40 @@ func (r *Installer) ChooseDisks(ctx context.Context, cluster ashlar.ClusterID) (
 		return owned, nil
 	}
 	return 0, denied("this server has no blank disk: add one, or erase one whose data you do not need. Or name a directory with --disk")
+}
+
+// NeedsConsent describes a device's unknown content, unless the operator has accepted its erasure.
+func (r *Installer) NeedsConsent(f diskmgr.Found) string {
+	if r.acceptsErasure(f) {
+		return ""
+	}
+	return drives.UnknownContent(f)
+}
+
+func (r *Installer) acceptsErasure(f diskmgr.Found) bool {
+	return slices.ContainsFunc(r.Options.AcceptErasure, func(name string) bool { return hasName(f, name) })
+}
+
+func hasName(f diskmgr.Found, name string) bool {
+	return name == diskmgr.ConsentName(f.Device) || filepath.IsAbs(name) && drives.Resolve(name) == f.Device.Path
+}
+
+// checkErasure rejects a consent that names no device, and named devices with unknown content that lack one.
+func (r *Installer) checkErasure(found, unknown []diskmgr.Found) error {
+	for _, name := range r.Options.AcceptErasure {
+		if !slices.ContainsFunc(found, func(f diskmgr.Found) bool { return hasName(f, name) }) {
+			return invalid("cannot accept the erasure of %q: no disk has that serial number or path", name)
+		}
+	}
+	var reasons, names []string
+	for _, f := range unknown {
+		reasons, names = append(reasons, f.Device.Path+" "+drives.UnknownContent(f)), append(names, diskmgr.ConsentName(f.Device))
+	}
+	if names == nil {
+		return nil
+	}
+	return denied("%s. That may be data, so nothing was changed. To overwrite it, add --accept-erasure %s",
+		strings.Join(reasons, "; "), ui.ShellWord(strings.Join(slices.Concat(r.Options.AcceptErasure, names), ",")))
 }
 
 const linkDir = drives.LinkDir

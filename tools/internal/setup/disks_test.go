@@ -3,6 +3,7 @@ package setup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -30,20 +31,29 @@ func overwrite(t *testing.T, path string, text []byte) {
 }
 
 // Plain dm-crypt and VeraCrypt have no signature.
-func TestEncryptedDiskIsClaimedOnlyByName(t *testing.T) {
+func TestUnknownContentIsClaimedOnlyWithConsent(t *testing.T) {
 	s := newServer(t, "a", 3)
 	noise := make([]byte, ashlar.MiB)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(noise) // never fails
 	overwrite(t, s.files[0], noise)
 	overwrite(t, s.files[1], []byte("what wipefs leaves"))
-	for want, named := range map[int][]string{2: nil, 3: s.files} {
+	for _, c := range []struct {
+		named, accepted []string
+		claims          int
+		says            string
+	}{
+		{nil, nil, 1, "no known format; to overwrite it, add --accept-erasure 1.disk"},
+		{s.files, nil, 0, "add --accept-erasure 0.disk,1.disk"},
+		{s.files, []string{"0.disk"}, 0, "add --accept-erasure 0.disk,1.disk"},
+		{nil, []string{"other"}, 0, "no disk has that serial number"},
+		{nil, []string{"0.disk"}, 2, "will be overwritten; it looks encrypted"},
+		{s.files, []string{"0.disk", s.files[1]}, 3, "will be overwritten; it has content"},
+	} {
 		var table strings.Builder
-		r := &Installer{Machine: &s.Machine, Options: Options{Disks: named}, Out: &table, Record: &Record{}}
-		if _, err := r.ChooseDisks(t.Context(), ashlar.ClusterID(ashlar.NewID())); err != nil || len(r.Record.Unclaimed) != want {
-			t.Errorf("with --disk %v: %v, %v", named, r.Record.Unclaimed, err)
-		}
-		if !strings.Contains(table.String(), "not empty") {
-			t.Errorf("old data is not mentioned:\n%s", &table)
+		r := &Installer{Machine: &s.Machine, Options: Options{Disks: c.named, AcceptErasure: c.accepted}, Out: &table, Record: &Record{}}
+		_, err := r.ChooseDisks(t.Context(), ashlar.ClusterID(ashlar.NewID()))
+		if said := fmt.Sprint(&table, err); len(r.Record.Unclaimed) != c.claims || (err == nil) != (c.claims > 0) || !strings.Contains(said, c.says) {
+			t.Errorf("%+v: it claims %v, and says:\n%s", c, r.Record.Unclaimed, said)
 		}
 	}
 }
@@ -62,11 +72,16 @@ func TestAutoDoesNotChooseADiskThatNeedsAName(t *testing.T) {
 		}}
 		pattern := "/dev/[l]" + strings.TrimPrefix(device, "/dev/l")
 		for disks, want := range map[string]bool{"": false, "auto": false, device: true, pattern: true, "auto " + device: true} {
+			want, advice := want, "name it with --disk"
+			if kind == "encrypted" {
+				want, advice = false, "--accept-erasure"
+			}
 			var table strings.Builder
 			r := &Installer{Machine: machine, Options: Options{Disks: strings.Fields(disks)}, Out: &table, Record: &Record{}}
 			_, err := r.ChooseDisks(t.Context(), ashlar.ClusterID(ashlar.NewID()))
-			chosen, advised := err == nil && len(r.Record.Unclaimed) == 1, strings.Contains(table.String(), "name it with --disk")
-			marked := strings.Contains(table.String(), kind)
+			said := fmt.Sprint(&table, err)
+			chosen, advised := err == nil && len(r.Record.Unclaimed) == 1, strings.Contains(said, advice)
+			marked := strings.Contains(said, kind)
 			if chosen != want || advised == want || !marked {
 				t.Errorf("%s, with --disk %q: chosen %t, want %t: %v\n%s", kind, disks, chosen, want, err, &table)
 			}

@@ -41,6 +41,8 @@ type Options struct {
 	// Disks are paths or patterns. Without any, all blank disks are proposed.
 	Disks   []string
 	Measure time.Duration
+	// AcceptErasure names the devices whose unknown content may be overwritten.
+	AcceptErasure []string
 	// Directory applies to the Disks that are directories.
 	Directory drives.DirectoryOptions
 

@@ -30,6 +30,9 @@ func (h *Host) BurnIn(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
+	if why := UnknownContent(f); why != "" && h.Unattended {
+		return rejected("%s %s, and may hold data: to overwrite it, run the command without --yes", path, why)
+	}
 	if why := Caution(f); why != "" {
 		fmt.Fprintf(h.Out, "%s %s, and may hold data.\n", path, why)
 	}

@@ -37,6 +37,9 @@ func (c *Claim) claim(ctx context.Context, q Cluster, path, name string) (id ash
 	if err := c.checkConfigurable(path); err != nil {
 		return id, err
 	}
+	if err := c.checkContent(examine(ctx, path, q.Map().Cluster)); err != nil {
+		return id, err
+	}
 	file, err := c.prepare(path)
 	if err != nil {
 		return id, err

@@ -3,11 +3,13 @@ package drives
 // A device without a known signature counts as blank, but may still hold somebody's data.
 
 import (
+	"fmt"
 	"slices"
 
 	"ashlar"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
+	"ashlar/tools/internal/cli/ui"
 )
 
 // Caution says why a blank device may hold data, such as "is removable". It returns "" for other devices.
@@ -15,20 +17,43 @@ func Caution(f diskmgr.Found) string {
 	if f.State != diskmgr.Blank {
 		return ""
 	}
-	if f.Device.Removable {
-		return "is removable"
+	if why := UnknownContent(f); why != "" || !f.Device.Removable {
+		return why
 	}
-	if _, random := Leftovers(f.Device.Path); random {
+	return "is removable"
+}
+
+// UnknownContent describes what a blank device has other than zeros, or returns "". Only --accept-erasure
+// allows a command to overwrite that.
+func UnknownContent(f diskmgr.Found) string {
+	if f.State != diskmgr.Blank || diskmgr.InDirectory(f.Device.Path) {
+		return ""
+	}
+	switch some, random := Leftovers(f.Device.Path); {
+	case random:
 		return "looks encrypted or shredded"
+	case some:
+		return "has content in no known format"
 	}
 	return ""
 }
 
+// checkContent rejects a device with unknown content, unless the operator has consented. The claim compares the name.
+func (c *Claim) checkContent(f diskmgr.Found) error {
+	why := UnknownContent(f)
+	if why == "" || c.Erase != "" {
+		return nil
+	}
+	f.State = diskmgr.NotOurs
+	return &diskmgr.Refusal{Found: f, Why: fmt.Sprintf("it %s, and may hold data: to overwrite it, name the device and add --accept-erasure %s",
+		why, ui.ShellWord(diskmgr.ConsentName(f.Device)))}
+}
+
 // cautionUnlessListed is Caution for --all-blank. A path in "disks" is the operator's choice, but a pattern or "auto"
-// only says where to look.
+// only says where to look. It leaves unknown content to checkContent.
 func (h *Host) cautionUnlessListed(f diskmgr.Found) string {
 	paths, named, _ := Places(h.Config.Disks) // a path that is left out gets the caution
-	if among(slices.DeleteFunc(paths, func(path string) bool { return !named[path] }), f.Device.Path) {
+	if among(slices.DeleteFunc(paths, func(path string) bool { return !named[path] }), f.Device.Path) || UnknownContent(f) != "" {
 		return ""
 	}
 	return Caution(f)

@@ -15,30 +15,30 @@ import (
 	"ashlar/placement/topology"
 )
 
-// Plain dm-crypt and VeraCrypt have no signature. The test leaves out "auto", which would match real devices.
-func TestADeviceThatLooksEncryptedIsOverwrittenOnlyIfTheOperatorChoseIt(t *testing.T) {
-	contents := map[string][]byte{"blank": nil, "wiped": []byte("what wipefs leaves"), "encrypted": noise()}
-	commands := []string{"claim DEVICE", "claim --all-blank", "replace DEVICE", "replace", "replace --yes", "replace, confirmed"}
+// Plain dm-crypt, VeraCrypt and a tar archive have no signature. The test leaves out "auto", which would match real devices.
+func TestUnknownContentIsOverwrittenOnlyWithConsent(t *testing.T) {
+	contents := map[string][]byte{"": nil, "no known format": []byte("what wipefs leaves"), "looks encrypted": noise()}
+	commands := []string{"claim DEVICE", "claim --all-blank", "replace DEVICE", "replace", "replace --yes", "replace, confirmed",
+		"claim --accept-erasure DEVICE", "replace --accept-erasure DEVICE"}
 	for kind, content := range contents {
 		for _, command := range commands {
 			for _, configured := range []string{"sd*", "sda"} {
 				t.Run(fmt.Sprintf("%s, %s, %s", kind, command, configured), func(t *testing.T) {
 					h := hostWithContent(t, content, configured)
 					err := h.runClaim(t, command)
-					chosen := configured == "sda" && command == "claim --all-blank" || strings.HasSuffix(command, "DEVICE")
-					warns := kind == "encrypted" && !chosen
-					want := !warns || command == "replace, confirmed"
+					want := content == nil || strings.Contains(command, "--accept-erasure")
 					state := examine(t.Context(), h.path, ashlar.ClusterID{1}).State
-					if claimed := state == diskmgr.Ours; claimed != want || want && err != nil {
+					if claimed := state == diskmgr.Ours; claimed != want || (err == nil) != (want || command == "claim --all-blank") {
 						t.Errorf("claimed %t, want %t: %v", claimed, want, err)
 					}
-					if strings.Contains(h.said.String(), "looks encrypted") != warns {
-						t.Errorf("want a warning: %t; it printed:\n%s", warns, &h.said)
+					said := fmt.Sprint(&h.said, err)
+					if strings.Contains(said, "--accept-erasure sda") == want || !want && !strings.Contains(said, kind) {
+						t.Errorf("want a claim: %t; it printed:\n%s", want, said)
 					}
-					if command == "claim --all-blank" && strings.Contains(h.said.String(), "No device was claimed") == want {
-						t.Errorf("want a claim: %t; it printed:\n%s", want, &h.said)
+					if command == "claim --all-blank" && strings.Contains(said, "No device was claimed") == want {
+						t.Errorf("want a claim: %t; it printed:\n%s", want, said)
 					}
-					if _, random := Leftovers(h.path); !want && !random {
+					if some, _ := Leftovers(h.path); !want && !some {
 						t.Error("the content is gone")
 					}
 				})
@@ -63,6 +63,10 @@ func TestTheOperatorLearnsWhichBlankDeviceLooksEncrypted(t *testing.T) {
 	if err := h.BurnIn(t.Context(), h.path); !errors.Is(err, declined) || !strings.Contains(h.said.String(), "looks encrypted") {
 		t.Errorf("test: %v; it printed:\n%s", err, &h.said)
 	}
+	h.Confirm, h.Unattended = func(string) error { return nil }, true
+	if err := h.BurnIn(t.Context(), h.path); err == nil || !strings.Contains(err.Error(), "without --yes") {
+		t.Errorf("test --yes: %v", err)
+	}
 }
 
 func noise() []byte {
@@ -86,6 +90,9 @@ func (h *testHost) runClaim(t *testing.T, command string) error {
 		Disks: []topology.Disk{{ID: ashlar.DiskID{1}, Host: 1, Name: "b1/d01", State: topology.DiskOut}},
 	}}
 	c := Claim{Host: h.Host}
+	if strings.Contains(command, "--accept-erasure") {
+		c.Erase = "sda"
+	}
 	c.Unattended = strings.HasSuffix(command, "--yes")
 	if !c.Unattended && !strings.HasSuffix(command, "confirmed") {
 		c.Confirm = func(string) error { return errors.New("no") }

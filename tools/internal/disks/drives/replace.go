@@ -95,6 +95,9 @@ func (c *Claim) claimSuccessor(ctx context.Context, q Cluster, hosts []health.Ho
 	if drive.State != diskmgr.Blank && c.Erase == "" && !diskmgr.InDirectory(drive.Device.Path) {
 		return ashlar.DiskID{}, rejected("%s is rejected, it is %v: %s", path, drive.State, drive.Advice())
 	}
+	if err := c.checkContent(drive.Found); err != nil { // before the questions
+		return ashlar.DiskID{}, fmt.Errorf("%s is %w", path, err)
+	}
 	if drive.caution != "" {
 		fmt.Fprintf(c.Out, "%s %s, and may hold data.\n", path, drive.caution)
 		drive.guessed = true
