@@ -18,7 +18,6 @@ import (
 	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/recovery/backupfile"
-	"ashlar/tools/internal/recovery/local"
 )
 
 func backupCommand() *cobra.Command {
@@ -189,49 +188,4 @@ func backupVerifyCommand() *cobra.Command {
 		},
 	}
 	return addJSON(cmd)
-}
-
-func restoreCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "restore FILE",
-		Short: "Restore a metadata backup into an empty cluster with the same disks",
-		Long: `Restore a metadata backup into an empty cluster with the same disks.
-
-Start a new placement quorum with empty directories, run this command, and start the daemons
-while it waits. Hosts are recognized by name and disks by label. A quorum that already has a
-host is rejected with exit code 3. If the restore is interrupted, run it again. Previous
-metadata directories are kept. Access keys and certificates that were revoked since the backup
-stay revoked.` + backupURLHelp,
-		Args: exactArgs(1, "a backup"),
-	}
-	run := restoreFlags(cmd)
-	return onQuorum(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, args []string) error {
-		err := restore(ctx, cmd, q, args[0], run, func() error {
-			_, err := fmt.Fprintln(cmd.ErrOrStderr(), "The quorum has the cluster map. Start the daemons: the restore continues when they have joined.")
-			return err
-		})
-		if ashlar.Is(err, ashlar.Denied) {
-			return exit.Errorf(exit.Rejected, "%w. See docs/tasks/backup.md; a container needs `ashlar container restore`", err)
-		}
-		return err
-	})
-}
-
-func restoreFlags(cmd *cobra.Command) *local.Recovery {
-	run := &local.Recovery{}
-	cmd.Flags().StringVar(&run.KeyringFile, "keyring", "", "the cluster's keyring, which a backup of version 6 needs (default: that of gateway.toml)")
-	cmd.Flags().BoolVar(&run.AcceptMissingKeys, "accept-missing-keys", false, "continue although the keyring does not open the journal, so that revoked keys can return")
-	return run
-}
-
-func restore(ctx context.Context, cmd *cobra.Command, q *connect.Quorum, path string, run *local.Recovery, startDaemons func() error) error {
-	q.Follow(ctx)
-	bar := progress(cmd)
-	run.Place, run.Hosts, run.Out = q.Client, q.Hosts, bar
-	run.StartHosts = func() error { bar.Clear(); return startDaemons() }
-	info, err := run.Restore(ctx, func() (io.ReadCloser, error) { return backupfile.Open(ctx, path, bar) })
-	if bar.Clear(); err != nil {
-		return err
-	}
-	return printBackup(cmd, info, nil)
 }

@@ -207,12 +207,13 @@ func containerRestoreCommand() *cobra.Command {
 Run this inside a running container; in a cluster, all must run. The command asks, and stops S3 in
 all containers until it is done. If all metadata shards serve, it first backs up the present state,
 so that you can undo the restore. Otherwise its question warns that there will be no such backup,
-and it continues without --accept-data-loss. Objects that were written after the backup in FILE are
-no longer listed. Without FILE, it names the backups on this container's volume. FILE "-" is
-standard input.
+and it continues without --accept-data-loss. Before it asks, it names the newer objects that will no
+longer be listed. If objects of the backup are no longer on the disks, it names those too, and needs
+--accept-unreadable-objects. Without FILE, it names the backups on this container's volume. FILE "-"
+is standard input.
 
-A single container that does not start can run this in place of its default command. It then
-neither asks nor backs up the present state. If a restore is interrupted, run it again.` + backupURLHelp,
+A single container that does not start can run this in place of its default command. It then does
+not back up the present state. If a restore is interrupted, run it again.` + backupURLHelp,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 { // the image has no ls
 				return exit.Errorf(exit.Usage, "name a backup. This container has:\n  %s", cmp.Or(strings.Join(container.Backups(), "\n  "), "none"))
@@ -220,30 +221,41 @@ neither asks nor backs up the present state. If a restore is interrupted, run it
 			return exactArgs(1, "a backup")(cmd, args)
 		},
 	}
-	addYes(cmd)
+	var r restoring
+	r.addFlags(cmd)
 	withoutUndo := cmd.Flags().Bool("accept-data-loss", false, "accept the loss of the present state, and do not back it up first")
 	moved := cmd.Flags().Bool("accept-moved-data", false, "restore a backup from before a change of hosts or disks, although objects may be unreadable")
-	run := restoreFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		path := args[0]
-		if path == "-" {
+		r.path = args[0]
+		if r.path == "-" {
 			copied, err := copyInput(cmd.InOrStdin())
 			if err != nil {
 				return err
 			}
 			defer copied.Close()
-			path = fmt.Sprint("/proc/self/fd/", copied.Fd())
+			r.path = fmt.Sprint("/proc/self/fd/", copied.Fd())
 		}
 		steps := container.RestoreSteps{WithoutUndo: *withoutUndo, AcceptMovedData: *moved}
-		steps.Restore = func(ctx context.Context, startDaemons func() error) error {
+		connected := func(ctx context.Context, do func(*connect.Quorum) error) error {
 			q, err := connect.Target{}.Dial(ctx)
 			if err != nil {
 				return err
 			}
 			defer q.Close()
-			return restore(ctx, cmd, q, path, run, startDaemons)
+			return do(q)
+		}
+		steps.Preview = func(ctx context.Context) error {
+			return connected(ctx, func(q *connect.Quorum) error { return r.preview(ctx, q) })
+		}
+		if r.dryRun {
+			return exit.ByKind(steps.Preview(cmd.Context()))
+		}
+		steps.Restore = func(ctx context.Context, startDaemons func() error) error {
+			r.acceptUnreadable = r.acceptUnreadable || *moved // only the restored map shows what that flag accepts
+			return connected(ctx, func(q *connect.Quorum) error { return r.restore(ctx, q, startDaemons) })
 		}
 		steps.Confirm = func(question string) error {
+			r.confirmed = true // or the restore ends
 			if err := say(cmd, "%s\n", question); err != nil || saidYes(cmd) {
 				return err
 			}
@@ -255,10 +267,11 @@ neither asks nor backs up the present state. If a restore is interrupted, run it
 		next := "ashlar status"
 		running, err := thisContainer(cmd).Running()
 		if running != nil {
-			err = running.Restore(cmd.Context(), path, steps)
+			r.wayBack = "Or restore a newer backup, such as the one of the present state"
+			err = running.Restore(cmd.Context(), r.path, steps)
 		} else if err == nil {
-			next = "start the container as usual"
-			err = thisContainer(cmd).Restore(cmd.Context(), path, steps)
+			next, r.wayBack = "start the container as usual", "To return to the present state, run `ashlar recover` in its place"
+			err = thisContainer(cmd).Restore(cmd.Context(), r.path, steps)
 		}
 		if err != nil {
 			return exit.ByKind(err)

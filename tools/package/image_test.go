@@ -293,7 +293,7 @@ func onDevices(t *testing.T, s store) {
 	restore := s
 	restore.args = []string{"restore", "/data/config/keyring"}
 	restore.run(t).exits(2, "daily backups")
-	restore.args[1] = "/data/state/before.bak"
+	restore.args = []string{"restore", "--yes", "/data/state/before.bak"}
 	restore.run(t).exits(0, "start the container as usual")
 	c = s.run(t).healthy()
 	get(t, c.s3("ADMIN", rootSecret))

@@ -113,7 +113,8 @@ func (c *container) diagnose(ctx context.Context, problem func(string), memberDa
 		problem("The volume has no configuration of a store.")
 		return append(steps, c.agreeToRecover), nil
 	}
-	if c.Record.Container.Restoring != nil {
+	restoring := c.Record.Container.Restoring
+	if restoring != nil && !restoring.Declined {
 		return nil, errRestoring
 	}
 	if err := c.CheckState("move the folders config and state out of the volume, and run `ashlar recover`"); err != nil {
@@ -125,6 +126,10 @@ func (c *container) diagnose(ctx context.Context, problem func(string), memberDa
 	}
 	if err != nil {
 		return nil, err
+	}
+	if restoring != nil {
+		problem("A restore was declined after it had replaced the placement quorum.")
+		return append(steps, c.setMemberAside), nil
 	}
 	if memberDamaged || !c.hasMember() && c.Record.Plan.ID != (ashlar.ClusterID{}) {
 		problem("The directory of the placement member is missing or damaged.")
@@ -139,7 +144,7 @@ func (c *container) hasMember() bool {
 
 // setMemberAside leaves an empty quorum, so that everything is recovered from the disks.
 func (c *container) setMemberAside(context.Context) error {
-	c.Record.Container.Recovering, c.Record.Done = true, false
+	c.Record.Container.Restoring, c.Record.Container.Recovering, c.Record.Done = nil, true, false
 	return c.keepQuorumAs("etcd.before-" + setup.Timestamp())
 }
 

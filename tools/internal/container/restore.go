@@ -13,8 +13,11 @@ import (
 	"ashlar/tools/internal/setup"
 )
 
+// ErrDeclined is in the error of RestoreSteps.Restore if the operator has not consented.
+var ErrDeclined = errors.New("the restore has stopped before its metadata serves")
+
 // Restore gives a volume the empty quorum that steps.Restore needs for the backup at path. No
-// service runs, so it neither asks nor backs up the present state.
+// service runs, so it does not back up the present state.
 func (o *Container) Restore(ctx context.Context, path string, steps RestoreSteps) error {
 	return o.with(ctx, func(ctx context.Context, c *container) error {
 		if c.env.cluster != nil {
@@ -43,12 +46,17 @@ func (o *Container) Restore(ctx context.Context, path string, steps RestoreSteps
 			rec.Container.Restoring, rec.Done = &setup.RestoreState{Backup: info.ID, Kept: "etcd.before-" + setup.Timestamp()}, false
 			rec.Container.Recovering = true // which an older release knows too
 		}
+		rec.Container.Restoring.Declined = false
 		if err := setup.InTurn(ctx, c.emptyQuorum, c.StartMember); err != nil {
 			return err
 		}
 		m, err := c.ClusterMap(ctx)
 		if err == nil && !m.Formed() {
 			err = steps.Restore(ctx, func() error { return c.Start(ctx, setup.DaemonService.Name) })
+		}
+		if errors.Is(err, ErrDeclined) {
+			rec.Container.Restoring.Declined = true
+			return errors.Join(err, c.SaveRecord())
 		}
 		if err != nil {
 			return err

@@ -219,6 +219,8 @@ func (r *Running) release(ctx context.Context, held []standing) error {
 
 // RestoreSteps are the parts of a restore that its command supplies.
 type RestoreSteps struct {
+	// Preview, if set, says what the restore would cost a store that runs, and can reject it.
+	Preview func(context.Context) error
 	// Confirm asks the operator before the first change.
 	Confirm func(question string) error
 	// WithoutUndo skips the backup of the present state.
@@ -260,6 +262,11 @@ func (r *Running) restore(ctx context.Context, info backup.Info, steps RestoreSt
 	}
 	if changes := found.changesSince(info.Map); len(changes) > 0 && !steps.AcceptMovedData {
 		return rejectMovedData(changes)
+	}
+	if steps.Preview != nil && found.led() && found.status.Formed {
+		if err := steps.Preview(ctx); err != nil {
+			return err
+		}
 	}
 	undo := !steps.WithoutUndo && found.canBackUp()
 	question := fmt.Sprintf("The store goes back to %s, and serves nothing meanwhile. Later objects are no longer listed, and later changes of users and keys are undone, except that revoked keys stay revoked.", info.Created.UTC().Format(time.DateTime+" MST"))

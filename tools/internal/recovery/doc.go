@@ -101,7 +101,9 @@
 // # The restore of a backup (revocations.go)
 //
 // Run.RestoreBackup is `ashlar restore`. Before the restored rows serve, it reads shard 0 and the cluster maps from
-// the journal that they replace, and repeats the revocations of access keys and certificates.
+// the journal that they replace, and repeats the revocations of access keys and certificates. Before that, it names the
+// versions that the restore makes unreadable or hides, and needs consent (effect.go). Without that the journal stays,
+// so a recovery returns to the present state.
 //
 // # Only the quorum is lost (quorum.go)
 //

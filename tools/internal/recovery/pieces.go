@@ -86,12 +86,16 @@ func anyDiskMayReturn(m *topology.Map) bool {
 	return false
 }
 
-// lookEverywhere asks all disks for the pieces of a stripe, because any may be a handoff disk.
-func (r *Run) lookEverywhere(ctx context.Context, l lookup, s ashlar.Stripe) {
-	m, ids := r.Place.Map(), piecesOf(s)
+// lookEverywhere asks all disks for the pieces of some stripes, because any may be a handoff disk.
+func (r *Run) lookEverywhere(ctx context.Context, l lookup, stripes ...ashlar.Stripe) {
+	m := r.Place.Map()
+	var ids []wire.PieceID
+	for _, s := range stripes {
+		ids = append(ids, piecesOf(s)...)
+	}
 	questions := map[topology.Seat][]wire.PieceID{}
 	for n := range topology.DiskNum(len(m.Disks)) {
-		if m.Readable(n) {
+		if m.Readable(n) && ids != nil {
 			questions[locate.Disk(m, n)] = ids
 		}
 	}

@@ -24,26 +24,36 @@ import (
 // so. It needs Place, Hosts, StartHosts and Out, and for a backup of version 6 what opens the keys on the data disks.
 func (r *Run) RestoreBackup(ctx context.Context, open func() (io.ReadCloser, error)) (backup.Info, error) {
 	defer r.out().Clear()
-	return backup.RestoreAmended(ctx, r.Place, r.Hosts.Shards, open, r.StartHosts, revocations{r})
+	return backup.RestoreAmended(ctx, r.Place, r.Hosts.Shards, open, r.StartHosts, revocations{r, open})
 }
 
 // revocations implements backup.Amendment.
-type revocations struct{ *Run }
+type revocations struct {
+	*Run
+	open func() (io.ReadCloser, error)
+}
 
 func (revocations) Begun(ctx context.Context, rows meta.Store, run ashlar.ID) (bool, error) {
 	return directory.Carried(ctx, rows, run)
 }
 
 func (r revocations) Apply(ctx context.Context, rows meta.Store, run ashlar.ID, info backup.Info) error {
-	if err := r.carryOver(ctx, rows, run, info); err != nil {
+	disks, set, err := r.openJournal(ctx)
+	if err == nil {
+		if err := r.approveRestore(ctx, r.open, set); err != nil {
+			return err
+		}
+		err = r.carryOver(ctx, rows, run, info, disks, set)
+	}
+	if err != nil {
 		return fmt.Errorf("cannot carry over the revocations since the backup: %w\nRun the command again to continue", err)
 	}
 	return nil
 }
 
-func (r revocations) carryOver(ctx context.Context, rows meta.Store, run ashlar.ID, info backup.Info) error {
+func (r revocations) openJournal(ctx context.Context) ([]Disk, *journalread.Set, error) {
 	if err := r.awaitIndexes(ctx); err != nil {
-		return err
+		return nil, nil, err
 	}
 	// Only a backup of version 6 lacks the key. If none is found, the journal shows whether one is needed.
 	if err := r.unlock(ctx, r.Place.Map()); err != nil && !errors.As(err, new(Refusal)) {
@@ -51,10 +61,14 @@ func (r revocations) carryOver(ctx context.Context, rows meta.Store, run ashlar.
 	}
 	disks, err := r.running(ctx, r.Place.Map())
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	set := r.newSet()
 	add(set, disks)
+	return disks, set, nil
+}
+
+func (r revocations) carryOver(ctx context.Context, rows meta.Store, run ashlar.ID, info backup.Info, disks []Disk, set *journalread.Set) error {
 	newest, err := r.revokeCertificates(ctx, set, run, info)
 	if err != nil && !errors.Is(err, journal.ErrNoKey) {
 		return err

@@ -67,6 +67,10 @@ type Run struct {
 	Changed bool
 	// Command repeats this run, without --dry-run and --accept-data-loss.
 	Command string
+	// ApproveRestore, if set, can stop RestoreBackup before the restored rows serve. Previewed says that
+	// PreviewRestore has named the hidden versions already.
+	ApproveRestore func(Effect) error
+	Previewed      bool
 	// Out receives findings, plan and progress.
 	Out io.Writer
 

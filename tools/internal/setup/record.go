@@ -215,4 +215,6 @@ type RestoreState struct {
 	Backup ashlar.ID `json:"backup"`
 	// Kept is the new name of the previous quorum's directory.
 	Kept string `json:"kept"`
+	// Declined says that the operator has not accepted its losses, so that a recovery may replace it.
+	Declined bool `json:"declined,omitempty"`
 }

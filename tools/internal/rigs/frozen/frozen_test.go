@@ -149,7 +149,7 @@ func restoreBackup(m *machine) {
 	m.stop(syscall.SIGTERM)
 	m.remove(devDir + "/placement")
 	m.start("p1", "placement --config "+devDir+"/etc/p1.toml")
-	restore := m.start("restore", "restore "+backupFile+m.where())
+	restore := m.start("restore", "restore --yes "+backupFile+m.where())
 	m.eventually(func() error {
 		if log, err := os.ReadFile(m.path("log/restore.log")); !strings.Contains(string(log), "Start the daemons") {
 			return fmt.Errorf("the restore has printed %q, %v", log, err)
