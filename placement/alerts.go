@@ -20,6 +20,8 @@ import (
 	"ashlar/placement/alert"
 	"ashlar/placement/health"
 	"ashlar/placement/internal/alerter"
+	"ashlar/placement/state"
+	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
 
@@ -70,6 +72,30 @@ func (q alertQuorum) Store(ctx context.Context, value []byte, revision int64) er
 	}
 	q.record.settle()
 	return nil
+}
+
+func (q alertQuorum) Copy() string {
+	if m := q.Map(); m != nil {
+		return m.Alerts
+	}
+	return ""
+}
+
+func (q alertQuorum) SetCopy(ctx context.Context, settings string) error {
+	m, sched := q.Map(), q.sched.Load()
+	if settings != "" && !m.HidesNames() {
+		settings = topology.AlertsWithheld
+	}
+	if sched == nil || !m.Formed() || m.Alerts == settings {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	_, err := sched.obey(ctx, func(s *state.Machine) error {
+		s.SetAlerts(settings)
+		return nil
+	})
+	return err
 }
 
 func (q alertQuorum) Exchange(ctx context.Context, share []byte) (replies [][]byte, silent []string) {

@@ -70,3 +70,8 @@ func (s *Machine) allDisksHave(version uint64) (some bool) {
 	}
 	return some
 }
+
+// SetAlerts keeps Map.Alerts.
+func (s *Machine) SetAlerts(settings string) {
+	set(s, func(m *topology.Map) *string { return &m.Alerts }, settings)
+}

@@ -329,7 +329,13 @@ type Map struct {
 	Stored StoredFormats
 	// Keys has a secret, and must not be printed.
 	Keys DiskKeys `json:"-"`
+	// Alerts is a copy of the settings of alerts, which reaches the data disks with the map. It has secrets too.
+	// It is empty without settings, and AlertsWithheld where it would be stored unencrypted.
+	Alerts string `json:"-"`
 }
+
+// AlertsWithheld as Map.Alerts says only that there are settings, so that their loss is noticed.
+const AlertsWithheld = "withheld"
 
 // Restore says how a map that came from a backup stands.
 type Restore struct {

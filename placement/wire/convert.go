@@ -23,6 +23,7 @@ func FromMap(m *topology.Map) *Map {
 		Level: uint32(m.Level), LevelSince: uint64(m.LevelSince), StoredFormats: uint32(m.Stored), Revised: uint64(m.Revised), CheckDue: m.CheckDue,
 		LostShard: uint32(m.LostShard), PartitionClosed: m.PartitionClosed, Keys: FromDiskKeys(m.Keys),
 		Disks:  make([]*Disk, len(m.Disks)),
+		Alerts: []byte(m.Alerts),
 		Groups: make([]*Group, len(m.Groups)),
 		Shards: make([]*Shard, len(m.Shards)),
 	}
@@ -93,6 +94,7 @@ func toMap(w *Map) (*topology.Map, error) {
 		LevelSince: ashlar.Epoch(w.GetLevelSince()), Stored: topology.StoredFormats(w.GetStoredFormats()), CheckDue: w.GetCheckDue(),
 		LostShard: ashlar.ShardID(w.GetLostShard()), PartitionClosed: w.GetPartitionClosed(), Keys: ToDiskKeys(w.GetKeys()),
 	}
+	m.Alerts = string(w.GetAlerts())
 	if c := w.GetInherited(); c != nil {
 		m.Inherited = topology.Counters{
 			Groups: int(c.GetGroups()), NextReplica: ashlar.ReplicaID(c.GetNextReplica()), Moved: ashlar.Epoch(c.GetMoved()), Revised: ashlar.Epoch(c.GetRevised()),

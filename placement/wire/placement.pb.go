@@ -5945,6 +5945,7 @@ type Map struct {
 	LostShard       uint32       `protobuf:"varint,57,opt,name=lost_shard,json=lostShard,proto3" json:"lost_shard,omitempty"`
 	PartitionClosed bool         `protobuf:"varint,58,opt,name=partition_closed,json=partitionClosed,proto3" json:"partition_closed,omitempty"`
 	Keys            *DiskKeys    `protobuf:"bytes,61,opt,name=keys,proto3" json:"keys,omitempty"`
+	Alerts          []byte       `protobuf:"bytes,70,opt,name=alerts,proto3" json:"alerts,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -6164,6 +6165,13 @@ func (x *Map) GetPartitionClosed() bool {
 func (x *Map) GetKeys() *DiskKeys {
 	if x != nil {
 		return x.Keys
+	}
+	return nil
+}
+
+func (x *Map) GetAlerts() []byte {
+	if x != nil {
+		return x.Alerts
 	}
 	return nil
 }
@@ -8303,7 +8311,7 @@ const file_placement_proto_rawDesc = "" +
 	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\x12\x1d\n" +
 	"\n" +
 	"map_format\x18\x14 \x01(\rR\tmapFormat\x128\n" +
-	"\brejected\x18\x15 \x03(\v2\x1c.ashlar.placement.v1.ServiceR\brejected\"\xc7\b\n" +
+	"\brejected\x18\x15 \x03(\v2\x1c.ashlar.placement.v1.ServiceR\brejected\"\xdf\b\n" +
 	"\x03Map\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -8337,7 +8345,8 @@ const file_placement_proto_rawDesc = "" +
 	"\n" +
 	"lost_shard\x189 \x01(\rR\tlostShard\x12)\n" +
 	"\x10partition_closed\x18: \x01(\bR\x0fpartitionClosed\x121\n" +
-	"\x04keys\x18= \x01(\v2\x1d.ashlar.placement.v1.DiskKeysR\x04keys\"j\n" +
+	"\x04keys\x18= \x01(\v2\x1d.ashlar.placement.v1.DiskKeysR\x04keys\x12\x16\n" +
+	"\x06alerts\x18F \x01(\fR\x06alerts\"j\n" +
 	"\bDiskKeys\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x16\n" +
 	"\x06sealed\x18\x02 \x01(\fR\x06sealed\x12\x16\n" +

@@ -45,7 +45,7 @@ func sample() *topology.Map {
 			{Medium: topology.MediumHDD, Former: []topology.Former{{Code: ashlar.Code{K: 2, M: 2}, Since: 3}}},
 			{Class: "STANDARD", ForSmall: true, Medium: topology.MediumSSD, Large: ashlar.Code{K: 1, M: 1}, Small: ashlar.Code{K: 1, M: 1}, SmallMax: 5, StripeBytes: 6},
 		},
-		HadGateway: true, GatewaysOffline: true,
+		HadGateway: true, GatewaysOffline: true, Alerts: topology.AlertsWithheld,
 		Revoked: []topology.Revocation{{Role: "storage", Name: "b0", Until: since}},
 		Restore: topology.Restore{Backup: ashlar.ID{3}, Run: ashlar.ID{4}, Shards: 1, Importing: true, Created: time.Unix(5, 6).UTC(), Adopted: time.Unix(7, 8).UTC(),
 			Unfinished: topology.Unfinished{ID: ashlar.ID{5}, Server: "a", WorkDir: "/b", NoRows: true}, At: time.Unix(7, 0).UTC(), Dated: true},

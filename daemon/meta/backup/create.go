@@ -50,6 +50,9 @@ func create(ctx context.Context, c Cluster, out io.Writer, pinned func(*taking, 
 	err := t.moment(ctx)
 	info := Info{ID: ashlar.NewID(), Shards: len(t.m.Shards), Map: t.m.Clone(), Created: t.created}
 	info.Map.Restore = topology.Restore{}
+	if info.Map.Alerts != "" { // a backup is not encrypted
+		info.Map.Alerts = topology.AlertsWithheld
+	}
 	if !t.m.Restore.Created.IsZero() { // what is kept now stays so after a restore
 		info.Map.Restore.Created = topology.KeepAll
 	}

@@ -32,7 +32,15 @@ type Quorum interface {
 	// Load returns the member's replica of the stored value, or nil. Store replaces the value of that revision.
 	Load(ctx context.Context) (value []byte, revision int64, err error)
 	Store(ctx context.Context, value []byte, revision int64) error
+	Copies
 	Peers
+}
+
+// Copies keeps the settings in topology.Map.Alerts, so that they outlive the directories of all members.
+type Copies interface {
+	Copy() string
+	// SetCopy does nothing unless the member leads.
+	SetCopy(ctx context.Context, settings string) error
 }
 
 // Peers are the other members.
@@ -63,6 +71,8 @@ type Alerter struct {
 		sync.Mutex
 		policy policy
 		ledger ledger
+		// lostAt is when the member noticed that the cluster had settings, of which no copy is left.
+		lostAt time.Time
 		// sender is the result of the last election, and delivering is set while messages are in flight.
 		sender, delivering bool
 		// others were ready at the last election.
@@ -298,6 +308,10 @@ func (a *Alerter) Facts() (facts health.Alerts) {
 		if r := a.mu.ledger.Reports[id]; r.fails() {
 			facts.Failures = append(facts.Failures, health.AlertFailure(r.Failure))
 		}
+	}
+	if !a.mu.lostAt.IsZero() {
+		facts.Failures = append(facts.Failures, health.AlertFailure{Destination: "delivery of alerts", Member: a.cfg.Name, Since: a.mu.lostAt,
+			Why: "their settings were lost with the placement members"})
 	}
 	facts.Muted = a.mu.ledger.Muted
 	return facts

@@ -328,6 +328,32 @@ func TestSettingsOutliveTheQuorum(t *testing.T) {
 	})
 }
 
+func TestSettingsOutliveAllMembers(t *testing.T) {
+	play(t, 1, func(c *cluster) {
+		loseAll := func(inMap string) {
+			c.members[0].stop()
+			c.locked(func() { c.stored, c.inMap, c.members[0].dir = nil, inMap, t.TempDir() })
+			c.members[0].start()
+			c.expect(minute)
+		}
+		loseAll(c.Copy())
+		c.raise(failed)
+		c.expect(3*minute, "NEW DISK_FAILED")
+		if failures := c.first().Facts().Failures; failures != nil {
+			t.Errorf("with the copy in the map: %+v", failures)
+		}
+
+		loseAll(topology.AlertsWithheld)
+		if failures := c.first().Facts().Failures; len(failures) != 1 || c.Copy() == "" {
+			t.Errorf("without that copy: %+v, and the map has %q", failures, c.Copy())
+		}
+		c.must(c.first().Set(t.Context(), c.first().quorum, nil, true))
+		if failures := c.first().Facts().Failures; failures != nil || c.Copy() != "" {
+			t.Errorf("after `alert off`: %+v, and the map has %q", failures, c.Copy())
+		}
+	})
+}
+
 // TestEachChangeIsToldOnce varies faults, leaders, restarts, lost files and outages of the destination.
 func TestEachChangeIsToldOnce(t *testing.T) {
 	r := seedtest.Rand(t)

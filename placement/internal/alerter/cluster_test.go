@@ -30,6 +30,7 @@ type cluster struct {
 	hosts       int
 	leader      int // -1: none
 	stored      []byte
+	inMap       string
 	revision    int64
 	codes       []health.Code
 	gateways    []health.Gateway
@@ -70,6 +71,16 @@ func (c *cluster) locked(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f()
+}
+
+func (c *cluster) Copy() (settings string) {
+	c.locked(func() { settings = c.inMap })
+	return settings
+}
+
+func (c *cluster) SetCopy(_ context.Context, settings string) error {
+	c.locked(func() { c.inMap = settings })
+	return nil
 }
 
 func (c *cluster) first() *Alerter { return c.members[0].alerter }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"ashlar"
 	"ashlar/placement/alert"
@@ -42,7 +43,7 @@ func (a *Alerter) policy() policy {
 
 // reload follows the quorum's policy. The member's copy stays in force if the quorum has none, as after its recovery.
 func (a *Alerter) reload(ctx context.Context) {
-	if err := a.change(ctx, a.quorum, func(*policy) error { return nil }); err != nil {
+	if err := a.change(ctx, a.quorum, nil); err != nil {
 		a.cfg.Log.Debug("alerts use the member's copy of their settings", "error", err)
 	}
 }
@@ -53,6 +54,7 @@ type Writer interface {
 }
 
 // change writes to the quorum only if edit changes something, or if a leader finds no policy there.
+// Edit may be nil.
 func (a *Alerter) change(ctx context.Context, to Writer, edit func(*policy) error) error {
 	a.changing.Lock()
 	defer a.changing.Unlock()
@@ -66,21 +68,45 @@ func (a *Alerter) change(ctx context.Context, to Writer, edit func(*policy) erro
 		p = a.policy()
 		p.Mutes = slices.Clone(p.Mutes)
 	}
+	// The copy in the map is the last resort. If that has no settings either, only an operator ends their loss.
+	gone := lost && p.empty() && a.quorum.Copy() != "" && json.Unmarshal([]byte(a.quorum.Copy()), &p.Settings) != nil
 	before := encode(p)
-	if err := edit(&p); err != nil {
-		return err
-	}
-	if after := encode(p); !bytes.Equal(before, after) || lost && !p.empty() && a.quorum.Leads() {
-		if err := to.Store(ctx, after, revision); err != nil {
+	if edit != nil {
+		if err := edit(&p); err != nil {
 			return err
 		}
 	}
-	a.adoptPolicy(p)
+	if after := encode(p); !bytes.Equal(before, after) || lost && !p.empty() && a.quorum.Leads() || gone && edit != nil {
+		if err := to.Store(ctx, after, revision); err != nil {
+			return err
+		}
+		lost, gone = false, false
+	}
+	a.adoptPolicy(p, gone)
+	if !lost {
+		a.copySettings(ctx, p.Settings)
+	}
 	return nil
 }
 
-func (a *Alerter) adoptPolicy(p policy) {
+// copySettings is repeated in every round, so a failure is only logged.
+func (a *Alerter) copySettings(ctx context.Context, settings alert.Settings) {
+	text := ""
+	if len(settings) > 0 {
+		text = string(encode(settings))
+	}
+	if err := a.quorum.SetCopy(ctx, text); err != nil {
+		a.cfg.Log.Debug("the cluster map lacks the newest settings of alerts", "error", err)
+	}
+}
+
+func (a *Alerter) adoptPolicy(p policy, gone bool) {
 	a.mu.Lock()
+	if !gone {
+		a.mu.lostAt = time.Time{}
+	} else if a.mu.lostAt.IsZero() {
+		a.mu.lostAt = time.Now()
+	}
 	if !bytes.Equal(encode(p.Settings), encode(a.mu.policy.Settings)) {
 		clear(a.mu.retries)
 	}
