@@ -9,6 +9,7 @@ import (
 	"ashlar/s3gw/internal/metadata/rowconv"
 	. "ashlar/s3gw/internal/storetest"
 	"ashlar/s3gw/lifecycle"
+	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
 
@@ -89,5 +90,23 @@ func TestOlderVersionIsPlannedForALaterTransition(t *testing.T) {
 			SetRule(lifecycle.Rule{Greater: new(uint64), Transitions: []lifecycle.Transition{{Class: "WARM", Noncurrent: true, Days: 1}}}),
 			ExpireDue, WaitDays(2), ExpireDue, RunTasks(true))
 		s.Placed(t, "k", s.VersionOf["older"], "WARM", 1)
+	})
+}
+
+// A file from a backup has an old modification time, but has made its predecessor noncurrent only now.
+func TestAVersionBelowAnOldImportGetsItsDays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := NewScene(t, 1, EnableVersions, SetRule(lifecycle.Rule{NoncurrentDays: 5}))
+		for _, content := range []string{"earlier", "restored"} {
+			r := &store.Replica{ID: row.NewVersionID(s.Clock.Now()), Modified: s.Clock.Now().AddDate(-1, 0, 0), Imported: true}
+			s.Do(PutWith(store.PutRequest{Conditions: store.Conditions{Replica: r}}, content), WaitDays(1), ExpireDue)
+		}
+		if s.Stats().Expired != 0 {
+			t.Error("it has expired after a day")
+		}
+		s.Do(WaitDays(6), ExpireDue)
+		if s.Stats().Expired != 1 {
+			t.Errorf("after a week: %+v", s.Stats())
+		}
 	})
 }
