@@ -199,12 +199,12 @@ func siteRemoveCommand() *cobra.Command {
 		Long: `Take this site out of its pair.
 
 Run it at the primary, and then at the standby, which accepts writes from then on. Both keep
-their data and users. The primary does not send its backlog first. If the standby must have
-everything, stop the writes, and wait until "ashlar site status" shows it complete up to then.
+their data and users. The primary first sends what was written before the command. If that takes
+more than 20 seconds, the command fails and changes nothing.
 
 This cannot be undone: "ashlar site add" accepts only an empty standby.`,
 		Example: "  ashlar site remove",
 	}
-	force := cmd.Flags().Bool("accept-missing-writes", false, "at a standby, leave although the primary has not; its last writes may be missing")
+	force := cmd.Flags().Bool("accept-missing-writes", false, "leave although the standby may lack the last writes of the primary")
 	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, _ []string) error { return c.Remove(ctx, *force) })
 }

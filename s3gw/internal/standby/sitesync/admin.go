@@ -368,12 +368,17 @@ func (s *Service) hasRows(ctx context.Context, st *state, sort byte) (bool, erro
 	return false, nil
 }
 
-// Remove takes this site out of its pair. It keeps all that it has, and accepts writes. A standby
-// needs force while its primary has not left.
+// Remove takes this site out of its pair. It keeps all that it has, and accepts writes. Without force, a primary
+// first sends its backlog, and a standby waits for its primary to leave.
 func (s *Service) Remove(ctx context.Context, force bool) error {
 	st, err := s.paired(ctx)
 	if err != nil {
 		return err
+	}
+	if st.Role == primary && !force {
+		if err := s.awaitBacklog(ctx, st); err != nil {
+			return err
+		}
 	}
 	if st.Role == standby && st.Ending == "" && !force {
 		if rep, err := s.ask(ctx, st, opHello, request{}); err != nil || rep.From == nil || rep.From.Pair == st.Pair && rep.From.Role != none {

@@ -91,5 +91,5 @@
 //	ready.go    whether a promotion would work                 condition.go
 //	protection.go  the delay, and a full standby               deletions.go  listing and applying them
 //	downgrade.go   what rules out version 5                    configured.go  revoked keys of gateway.toml
-//	exposure.go    what defeats the delay
+//	exposure.go    what defeats the delay                      leave.go  the backlog of a primary that leaves
 package sitesync
