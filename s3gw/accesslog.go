@@ -18,7 +18,7 @@ func (c *call) logAccess() {
 		return
 	}
 	now := c.s.now().UTC()
-	c.s.accessLog.Add(c.bucket, c.logRecord(a, now), now)
+	c.s.accessLog.Add(a.Access, c.logRecord(a, now), now)
 }
 
 // RunAccessLog delivers the access logs of buckets until ctx ends, and then what is

@@ -161,7 +161,7 @@ func TestNothingIsDeliveredToTheAuditBucket(t *testing.T) {
 		`"]},"Action":"s3:PutObject","Resource":"arn:aws:s3:::logs/*"}`)).want(t, 204, "")
 	deliver := func() (log, report error) {
 		_, report = w.server.deliveries.InventoryTarget(t.Context(), iam.RootCanonical(), &s3.Inventory{Target: "logs"})
-		return w.server.deliveries.DeliverLog(t.Context(), "bucket", "", []byte("x\n")), report
+		return deliverLine(t, w.server), report
 	}
 	w.as(t, rootOfHome, "PUT", "/bucket?logging", exporting["PutBucketLogging"]).want(t, 200, "")
 	if log, report := deliver(); log != nil || report != nil {

@@ -69,7 +69,7 @@ func TestExportsOfAnAuditBucketWaitForAnAuditor(t *testing.T) {
 	}{
 		{"notifications", "?notification", "PutBucketNotificationConfiguration", func() error { return told("bucket", "lake") }},
 		{"access log", "?logging", "PutBucketLogging", func() error {
-			return w.server.deliveries.DeliverLog(t.Context(), "bucket", "", []byte("x\n"))
+			return deliverLine(t, w.server)
 		}},
 		{"inventory i", "?inventory&id=i", "PutBucketInventoryConfiguration", func() error {
 			source, err := w.server.deliveries.Source(t.Context(), "bucket")

@@ -47,6 +47,8 @@ func putLogging(c *call) error {
 		var w s3.Writer
 		w.Logging(l)
 		kept = w.B
+	} else { // the owner may remove the target next
+		c.s.accessLog.DeliverBucket(c.ctx, c.bucket)
 	}
 	if err := c.backend().PutSetting(c.ctx, string(c.bucket), settingLogging, kept); err != nil {
 		return withBucket(err, c.bucket)

@@ -187,3 +187,51 @@ func (s *sometimes) PutObject(ctx context.Context, req *store.PutRequest, body s
 	}
 	return s.Backend.PutObject(ctx, req, body)
 }
+
+// deliverLine delivers a line of the access log of "bucket".
+func deliverLine(t *testing.T, s *Server) error {
+	t.Helper()
+	bucket, err := s.backend.Access(t.Context(), "bucket")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s.deliveries.DeliverLog(t.Context(), bucket, "", []byte("x\n"))
+}
+
+func TestAccessLogOutlivesItsConfiguration(t *testing.T) {
+	const reads = 20
+	for name, end := range map[string]func(*testing.T, *gateway){
+		"turned off": func(t *testing.T, g *gateway) {
+			g.do(t, testCall{method: "PUT", target: "/bucket?logging", body: loggingDocument("")}).want(t, 200, "")
+		},
+		"turned off at another gateway": func(t *testing.T, g *gateway) {
+			if err := g.server.backend.(*store.Store).PutSetting(t.Context(), "bucket", settingLogging, nil); err != nil {
+				t.Fatal(err)
+			}
+			g.server.accessLog.DeliverAll(t.Context())
+		},
+		"bucket deleted": func(t *testing.T, g *gateway) {
+			g.do(t, testCall{method: "DELETE", target: "/bucket"}).want(t, 204, "")
+			g.server.accessLog.DeliverAll(t.Context())
+		},
+		"bucket replaced": func(t *testing.T, g *gateway) {
+			g.do(t, testCall{method: "DELETE", target: "/bucket"}).want(t, 204, "")
+			g.do(t, testCall{method: "PUT", target: "/bucket"}).want(t, 200, "")
+			g.do(t, testCall{method: "PUT", target: "/bucket?logging", body: logTo("bucket", "")}).want(t, 200, "")
+			g.server.accessLog.DeliverAll(t.Context())
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := startReal(t, "bucket")
+			g.logTarget(t)
+			g.do(t, testCall{method: "PUT", target: "/bucket?logging", body: logTo("logs", "")}).want(t, 200, "")
+			for range reads {
+				g.do(t, testCall{method: "GET", target: "/bucket?acl"}).want(t, 200, "")
+			}
+			end(t, g)
+			if _, lines := g.logged(t); strings.Count(strings.Join(lines, "\n"), "REST.GET.ACL") != reads {
+				t.Errorf("the log of %d reads is %q", reads, lines)
+			}
+		})
+	}
+}

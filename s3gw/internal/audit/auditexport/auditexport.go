@@ -100,6 +100,9 @@ func (e Export) pausedIn(a *store.Access) bool {
 	return e.content != nil && confirmedExports(a)[e.name] != e.digest()
 }
 
+// ConfirmedIn reports whether this record of a bucket lets the export run, even if it is an audit bucket.
+func (e Export) ConfirmedIn(a *store.Access) bool { return !e.pausedIn(a) }
+
 // Confirm returns the value of Setting with which the export may run in the bucket. If the export has
 // no configuration, its earlier confirmation is removed.
 func (e Export) Confirm(bucket store.Access) ([]byte, error) {

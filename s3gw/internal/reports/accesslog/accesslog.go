@@ -18,6 +18,7 @@ import (
 
 	"ashlar"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/store"
 )
 
 // Setting is the name under which a bucket stores its logging configuration. It is part of the format
@@ -38,9 +39,10 @@ const (
 
 // Config connects a Log. All fields are required.
 type Config struct {
-	// Deliver stores a bucket's lines of one day, which has the form of time.DateOnly. After an error
-	// that S3 reports with a status of 500 or more, the lines are delivered again later.
-	Deliver func(ctx context.Context, bucket s3.Bucket, day string, lines []byte) error
+	// Deliver stores a bucket's lines of one day, which has the form of time.DateOnly. bucket is its record
+	// at the last of them. After an error that S3 reports with a status of 500 or more, the lines are
+	// delivered again later.
+	Deliver func(ctx context.Context, bucket store.Access, day string, lines []byte) error
 	// Lost counts the records that are dropped.
 	Lost prometheus.Counter
 	Now  func() time.Time
@@ -59,11 +61,12 @@ type Log struct {
 }
 
 type batchKey struct {
-	bucket s3.Bucket
+	bucket ashlar.BucketID
 	day    string
 }
 
 type batch struct {
+	bucket  store.Access
 	lines   []byte
 	records int
 	since   time.Time
@@ -77,8 +80,8 @@ func New(config Config) *Log {
 }
 
 // Add adds the line of a request that ended at now, in UTC.
-func (l *Log) Add(bucket s3.Bucket, line []byte, now time.Time) {
-	l.add(batchKey{bucket, now.Format(time.DateOnly)}, &batch{lines: line, records: 1, since: now})
+func (l *Log) Add(bucket store.Access, line []byte, now time.Time) {
+	l.add(batchKey{bucket.ID, now.Format(time.DateOnly)}, &batch{bucket: bucket, lines: line, records: 1, since: now})
 }
 
 // add appends more to the batch under key, or counts it as lost if it does not fit.
@@ -94,6 +97,9 @@ func (l *Log) add(key batchKey, more *batch) {
 		b = &batch{since: more.since}
 		l.mu.batches[key] = b
 	}
+	if more.bucket.Rev >= b.bucket.Rev {
+		b.bucket = more.bucket
+	}
 	b.lines = append(b.lines, more.lines...)
 	b.records += more.records
 	l.mu.bytes += len(more.lines)
@@ -105,13 +111,13 @@ func (l *Log) add(key batchKey, more *batch) {
 	}
 }
 
-// take removes and returns the batches that are due, or all of them.
-func (l *Log) take(all bool) map[batchKey]*batch {
+// take removes and returns the batches that are due.
+func (l *Log) take(isDue func(*batch) bool) map[batchKey]*batch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	due := map[batchKey]*batch{}
 	for key, b := range l.mu.batches {
-		if all || len(b.lines) >= batchBytes || l.config.Now().Sub(b.since) >= AgeMax {
+		if isDue(b) {
 			due[key] = b
 			delete(l.mu.batches, key)
 			l.mu.bytes -= len(b.lines)
@@ -140,15 +146,24 @@ func (l *Log) Run(ctx context.Context) {
 }
 
 // DeliverDue delivers the batches that are large or old enough.
-func (l *Log) DeliverDue(ctx context.Context) { l.deliver(ctx, l.take(false)) }
+func (l *Log) DeliverDue(ctx context.Context) {
+	l.deliver(ctx, l.take(func(b *batch) bool { return len(b.lines) >= batchBytes || l.config.Now().Sub(b.since) >= AgeMax }))
+}
 
 // DeliverAll delivers every batch.
-func (l *Log) DeliverAll(ctx context.Context) { l.deliver(ctx, l.take(true)) }
+func (l *Log) DeliverAll(ctx context.Context) {
+	l.deliver(ctx, l.take(func(*batch) bool { return true }))
+}
+
+// DeliverBucket delivers the batches of one bucket.
+func (l *Log) DeliverBucket(ctx context.Context, name s3.Bucket) {
+	l.deliver(ctx, l.take(func(b *batch) bool { return b.bucket.Name == string(name) }))
+}
 
 func (l *Log) deliver(ctx context.Context, batches map[batchKey]*batch) {
 	for key, b := range batches {
 		delivering, cancel := context.WithTimeout(ctx, Timeout)
-		err := l.config.Deliver(delivering, key.bucket, key.day, b.lines)
+		err := l.config.Deliver(delivering, b.bucket, key.day, b.lines)
 		cancel()
 		switch {
 		case err == nil:
@@ -156,7 +171,7 @@ func (l *Log) deliver(ctx context.Context, batches map[batchKey]*batch) {
 			l.add(key, b)
 		default:
 			l.config.Lost.Add(float64(b.records))
-			l.config.Log.Warn("s3gw: an access log cannot be delivered", "bucket", key.bucket, "records", b.records, "error", err)
+			l.config.Log.Warn("s3gw: an access log cannot be delivered", "bucket", b.bucket.Name, "records", b.records, "error", err)
 		}
 	}
 }

@@ -13,22 +13,33 @@ import (
 	"ashlar/s3gw/internal/reports/accesslog"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/store"
 )
 
 // LogPrincipal is the service that delivers access logs, as policies name it.
 const LogPrincipal = "logging.s3.amazonaws.com"
 
-// DeliverLog is accesslog.Config.Deliver. It writes to the destination that the bucket names now.
-func (s *Service) DeliverLog(ctx context.Context, bucket s3.Bucket, day string, lines []byte) error {
-	rec, err := s.Store.Access(ctx, string(bucket))
-	if err != nil {
+// DeliverLog is accesslog.Config.Deliver. It writes to the destination that the bucket names now. If its
+// logging was turned off meanwhile, or it was deleted, it writes to the one that the lines were logged for.
+func (s *Service) DeliverLog(ctx context.Context, logged store.Access, day string, lines []byte) error {
+	rec, err := s.Store.Access(ctx, logged.Name)
+	if err != nil && !errors.Is(err, store.ErrNoSuchBucket) {
 		return err
 	}
-	source := s.Parse(rec)
-	if source.Logging == nil {
-		return nil // logging was turned off meanwhile
+	deleted := err != nil || rec.ID != logged.ID
+	ended := deleted || rec.Setting(accesslog.Setting) == nil
+	if ended {
+		rec = logged
 	}
-	err = s.Exports.Check(ctx, &rec, auditexport.AccessLog(rec.Setting(accesslog.Setting)))
+	source, export := s.Parse(rec), auditexport.AccessLog(rec.Setting(accesslog.Setting))
+	if source.Logging == nil {
+		return s3.E(s3.InvalidRequest, "the logging configuration cannot be read")
+	}
+	if deleted || ended && export.ConfirmedIn(&rec) { // the confirmation has gone with the configuration
+		err = nil
+	} else {
+		err = s.Exports.Check(ctx, &rec, export)
+	}
 	if errors.Is(err, auditexport.ErrPaused) {
 		return s3.E(s3.AccessDenied, err.Error())
 	}
