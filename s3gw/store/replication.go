@@ -145,7 +145,7 @@ func awaitsReplication(b *catalog.Bucket, key string, m *row.Object) bool {
 		return false
 	}
 	o := listed(b, key, m, false)
-	return !o.EncryptedBy(SSEC) && (o.ReplicationStatus == replication.Pending || o.ReplicationStatus == replication.Failed)
+	return o.ReplicationStatus == replication.Pending || o.ReplicationStatus == replication.Failed
 }
 
 // Version returns a version or a delete marker as it is now, fit for OpenObject. The zero id is

@@ -144,6 +144,22 @@ func TestLifecycleWaitsForReplication(t *testing.T) {
 	Want(t, err, store.ErrNoSuchVersion)
 }
 
+func TestLifecycleKeepsWhatCannotBeReplicated(t *testing.T) {
+	r := Daily(t)
+	Want(t, r.SetVersioning(r.Ctx, "b", store.VersioningEnabled), nil)
+	c := &replication.Config{Rules: []replication.Rule{{Status: replication.Enabled}}, Remotes: []replication.Remote{{Target: "t", Bucket: "b"}}}
+	Want(t, r.Subscribe(r.Ctx, "b", store.Reader{Name: replication.Setting}, func(store.Access) ([]byte, error) { return json.Marshal(c) }), nil)
+	r.Rule(t, lifecycle.Rule{ID: "r", Enabled: true, NoncurrentDays: 1})
+	encryption := &store.Encryption{Mode: store.SSEC, CustomerKey: Customer}
+	old, err := r.PutObject(r.Ctx, &store.PutRequest{Bucket: "b", Key: "k", Owner: "me", Encryption: encryption}, Body([]byte("old")))
+	Want(t, err, nil)
+	r.Put(t, "b", "k", "new")
+	r.Pass(t, 5)
+	if o, err := r.HeadObject(r.Ctx, "b", "k", old.Version); err != nil || o.ReplicationStatus != replication.Failed {
+		t.Errorf("its status is %q: %v", o.ReplicationStatus, err)
+	}
+}
+
 func TestLifecycleMarkerIsNotPending(t *testing.T) {
 	r := Daily(t)
 	Want(t, r.SetVersioning(r.Ctx, "b", store.VersioningEnabled), nil)
