@@ -2,6 +2,7 @@ package s3gw
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -36,6 +37,10 @@ func (o *Options) openAudit(backend *store.Store, rows meta.Store, targets map[s
 		Queues: backend.Events(), Meta: rows, Quorum: quorum, Gateway: cmp.Or(o.HostID, "ashlar"),
 		Objects: bucket, Marks: bucket, Operator: operator,
 	})
+	backend.Events().AuditTargets = func(ctx context.Context) ([]string, error) {
+		settings, err := o.Audit.Settings(ctx)
+		return settings.Notify, err
+	}
 	for name, send := range maps.Clone(targets) {
 		targets[notifyqueue.AuditQueue(name)] = o.Audit.Deliver(send)
 	}

@@ -133,9 +133,9 @@ type Config struct {
 	// Accounts besides that of the root key, for the bootstrap and for test clusters.
 	// An account that lists the root key among its own is the root key's.
 	Accounts []iam.AccountConfig `toml:"accounts,omitempty"`
-	// Notify declares whom clients may want told of events, and NotifyQueueMax how
-	// many events of each a shard keeps while it is away: 100,000 if zero. They must
-	// be the same on all gateways.
+	// Notify declares whom clients may want told of events, and NotifyQueueMax at how
+	// many events a target's queue in a shard is full; zero leaves that to the free space.
+	// They must be the same on all gateways.
 	Notify         []courier.Config `toml:"notify,omitempty"`
 	NotifyQueueMax int              `toml:"notify-queue-max,omitempty"`
 	// Replication declares the targets that buckets may be replicated to. It must be the same
@@ -455,6 +455,7 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	opt.Metrics, opt.Capacity, opt.Health = prometheus.DefaultRegisterer, place.Capacity, place.Status
 	opt.Quorum, opt.Placement, opt.Cluster, opt.Splits = place.Refresh, cfg.Placement, place, place
 	opt.ReportJobs, opt.ReportSite, opt.Disturbances = place.ReportFailingJob, place.ReportSite, place.Disturbances
+	opt.ReportQueues = place.ReportQueues
 	opt.SetDiskKeys = place.SetDiskKeys
 	return Run(ctx, doors, place.Map, registry, opt)
 }
@@ -487,7 +488,7 @@ func (c *Config) options() Options {
 func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry *hosts.Hosts, opt Options) error {
 	rows := hosts.NewMeta(maps, registry.Shards).Over(registry)
 	storeOpt := store.Options{Log: opt.Log, Region: opt.Region, Day: opt.LifecycleDay, Keys: opt.Keys, QueueMax: opt.QueueMax, Disturbances: opt.Disturbances,
-		CompressNewBuckets: opt.CompressNewBuckets}
+		CompressNewBuckets: opt.CompressNewBuckets, FreeBytes: freeForMetadata(opt.status())}
 	if opt.Splits != nil {
 		storeOpt.BeginPartitionMoves = opt.Splits.BeginPartitionMoves
 	}
@@ -543,6 +544,9 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	opt.sites = opt.openSites(backend, storeOpt.RecordFormats)
 	opt.recordFormats = storeOpt.RecordFormats
 	gateway := New(opt) // before the jobs, which use its meter
+	if opt.ReportQueues != nil {
+		opt.ReportQueues(func() health.QueueReport { return gateway.queueReport(backend) })
+	}
 	var work sync.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
 	if opt.Keyring != nil {

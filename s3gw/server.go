@@ -252,7 +252,7 @@ type Options struct {
 	// Replication are the targets that buckets may be replicated to. Run sends to them, and
 	// closes them.
 	Replication replicator.Targets
-	// QueueMax is how many events of a target a shard keeps; 100,000 if zero.
+	// QueueMax, unless it is zero, makes a target's queue in a shard full at so many events.
 	QueueMax int
 	// PartitionBytes is the size of the metadata of a bucket partition above which Run splits it;
 	// 2 GiB if zero. Without Splits, it cannot begin the cluster's first split.
@@ -260,6 +260,8 @@ type Options struct {
 	Splits         SplitQuorum
 	// ReportJobs, if set, is given a function that names a background job of Run that keeps failing.
 	ReportJobs func(func() string)
+	// ReportQueues does the same for the targets of events and of bucket replication.
+	ReportQueues func(func() health.QueueReport)
 	// ReportSite does the same for a pair of sites.
 	ReportSite func(func() health.SiteReport)
 	sites      *sitesync.Service // set by Run

@@ -3,11 +3,14 @@ package s3gw
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 
+	"ashlar/placement/health"
 	"ashlar/s3gw/console"
 	"ashlar/s3gw/internal/audit/auditexport"
 	"ashlar/s3gw/internal/buckets/split"
+	"ashlar/s3gw/internal/events/notifyqueue"
 	"ashlar/s3gw/internal/minio/mcwatch"
 	"ashlar/s3gw/internal/reports/accesslog"
 	"ashlar/s3gw/internal/reports/delivery"
@@ -58,9 +61,11 @@ func (s *Server) inventoryReporter(opt *Options) *inventory.Reporter {
 	}
 }
 
-// failingJob names a job that keeps failing, and the cause. Splits have a health code of their own.
+// failingJob names a job that keeps failing, and the cause. Splits and events have health codes of their own.
 func failingJob(backend *store.Store) string {
-	name, cause := backend.Jobs().Failing(func(name string) bool { return name != split.Job && name != auditexport.JobName })
+	name, cause := backend.Jobs().Failing(func(name string) bool {
+		return name != split.Job && name != auditexport.JobName && !notifyqueue.IsSender(name)
+	})
 	if name == "" { // a paused export can last, and must not hide the failures of other jobs
 		name, cause = backend.Jobs().Failing(func(name string) bool { return name == auditexport.JobName })
 	}
@@ -68,6 +73,30 @@ func failingJob(backend *store.Store) string {
 		return ""
 	}
 	return name + ": " + cause
+}
+
+// queueReport says which targets do not keep up.
+func (s *Server) queueReport(backend *store.Store) (r health.QueueReport) {
+	r.EventsFull, r.EventsBehind = backend.Events().Problems()
+	r.ReplicationBehind = s.replicator.Behind(time.Now())
+	return r
+}
+
+// freeForMetadata returns store.Options.FreeBytes. The metadata needs space in the state directories, and
+// its journal on the data disks.
+func freeForMetadata(status func(context.Context) (health.Status, error)) func(context.Context) (uint64, error) {
+	const journalCopies = 3
+	if status == nil {
+		return nil
+	}
+	return func(ctx context.Context) (uint64, error) {
+		st, err := status(ctx)
+		if err != nil || st.StateFreeBytes == nil {
+			return 0, cmp.Or(err, errors.New("the status does not have it"))
+		}
+		c := st.Capacity
+		return min(*st.StateFreeBytes, (c.RawBytes-min(c.UsedBytes, c.RawBytes))/journalCopies), nil
+	}
 }
 
 // feedWorkers returns what the gateway does for each reader of change feeds.

@@ -27,6 +27,9 @@ const clusterFull = "The cluster is full: its disks, or the volumes that hold th
 // volumeFull is told instead when the data disks are not the cause.
 const volumeFull = "The state volume of a server is full: it has no free space for new metadata. Reads and deletes continue. Free space on that volume or enlarge it; `ashlar status` names the server."
 
+const queueFull = "Too many events of this bucket wait for their notification target. Send fewer changes, repair the target, " +
+	"or remove the bucket's notification rules for it, which discards those events."
+
 var bySentinel = []struct {
 	err  error
 	code Code
@@ -51,6 +54,7 @@ var bySentinel = []struct {
 	{store.ErrCopyUnchanged, InvalidRequest},
 	{store.ErrLocked, AccessDenied},
 	{store.ErrQuota, QuotaExceeded},
+	{store.ErrQueueFull, SlowDown},
 	{store.ErrNoObjectLock, InvalidRequest},
 	{store.ErrBucketState, InvalidBucketState},
 	{store.ErrWrongCustomerKey, AccessDenied},
@@ -137,6 +141,8 @@ func Classify(err error) *Error {
 				e.Message = NoLockConfiguration
 			case store.ErrReplicated:
 				e.Message = "Versioning stays enabled while the bucket is replicated. Delete the replication configuration first."
+			case store.ErrQueueFull:
+				e.Message, e.RetryAfterSeconds = queueFull, retrySeconds
 			case store.ErrCopyUnchanged:
 				e.Message = copyUnchanged
 			}

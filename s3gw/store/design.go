@@ -36,7 +36,7 @@ package store
 //
 // # Events and the change feed
 //
-//   - A full event queue drops events, never writes.
+//   - A full event queue rejects the changes that fill it, and drops no event.
 //   - Changes are rows, because the Raft log is truncated within seconds and shared by all buckets.
 //   - A snapshot of the feed pins nothing. It scans the live rows and reverts the changes since its position, so
 //     it survives an election, and a slow reader retains no old state.

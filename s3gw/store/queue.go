@@ -2,10 +2,12 @@ package store
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
 
+	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/internal/job"
@@ -18,12 +20,6 @@ import (
 
 // The notifications of a bucket: how they are kept, and how what happens to an
 // object is queued for those who are to be told. Package notifyqueue sends them.
-
-const (
-	// queueMaxDefault is how many events of a target a shard keeps if Options say
-	// nothing.
-	queueMaxDefault = 100_000
-)
 
 // Origin is the request in which something happens, for those who are told of it.
 type Origin struct {
@@ -42,6 +38,18 @@ func (s *Store) Notification(ctx context.Context, name string) (*notify.Config, 
 		return nil, fail("notification", name, err)
 	}
 	return b.Notification, nil
+}
+
+// rulesOfEvents is notifyqueue.Queues.Rules.
+func (s *Store) rulesOfEvents(ctx context.Context, name string, id ashlar.BucketID) (rules *notify.Config, exists bool, err error) {
+	b, err := s.catalog.LookupFresh(ctx, name)
+	if errors.Is(err, ErrNoSuchBucket) || err == nil && b.ID != id {
+		return nil, false, nil
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	return b.Notification, true, nil
 }
 
 // SetNotification replaces the notification configuration of a bucket; nil removes
@@ -63,7 +71,8 @@ func (s *Store) SetNotification(ctx context.Context, name string, c *notify.Conf
 	return fail("set notification", name, err)
 }
 
-// tellTest queues a test for each target, in the transaction that sets the configuration.
+// tellTest queues a test for each target, in the transaction that sets the configuration. A full
+// queue takes it too, so that rules can always be changed.
 func (s *Store) tellTest(ctx context.Context, name string, c *notify.Config, rec *row.Bucket, txn *meta.Txn) (told []string, err error) {
 	now := s.db.Clock()
 	value, err := row.Encode(s.db.Options().Origin.Describe(&row.Event{
@@ -81,14 +90,6 @@ func (s *Store) tellTest(ctx context.Context, name string, c *notify.Config, rec
 		}
 	}
 	for _, target := range slices.Sorted(maps.Keys(targets)) {
-		full, err := s.queues.Full(ctx, metadb.DirectoryShard, target)
-		if err != nil {
-			return nil, err
-		}
-		if full {
-			txn.Adds = append(txn.Adds, meta.Add{Key: row.Queued(target, row.CountLost), Delta: 1})
-			continue
-		}
 		told = append(told, target)
 		txn.Adds = append(txn.Adds, meta.Add{Key: row.Queued(target, row.CountEvents), Delta: 1})
 		txn.Puts = append(txn.Puts, meta.Put{Key: at.Event(target, "", row.NewVersionID(now)), Value: value})
@@ -131,7 +132,7 @@ func (s *Store) RunQueues(ctx context.Context, targets map[string]Deliver) {
 	for target, deliver := range targets {
 		senders = append(senders, s.queues.Sender(target, deliver))
 	}
-	job.RunAll(ctx, append(senders, s.queues.Sweeper(slices.Collect(maps.Keys(targets))))...)
+	job.RunAll(ctx, append(senders, s.queues.Watcher(slices.Collect(maps.Keys(targets))))...)
 }
 
 // QueueStats say how the events of a target are doing.

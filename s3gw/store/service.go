@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -41,8 +40,10 @@ type Options struct {
 	CompressNewBuckets bool
 	// Day is how long the lifecycle worker takes a day to be; 24 hours if zero.
 	Day time.Duration
-	// QueueMax is how many events of a target a shard keeps; 100,000 if zero.
+	// QueueMax, unless it is zero, makes a target's queue in a shard full at so many events.
 	QueueMax int
+	// FreeBytes, if set, returns the space that is left for metadata. It bounds the queues.
+	FreeBytes func(context.Context) (uint64, error)
 	// BeginPartitionMoves has the placement quorum set Map.PartitionsMoved. Without it, the Store
 	// cannot begin the cluster's first split or move.
 	BeginPartitionMoves func(context.Context) error
@@ -134,7 +135,8 @@ func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Opti
 	s.catalog = catalog.New(s.db)
 	s.quotas = quotas.New(s.catalog)
 	s.data = stripeio.New(stripes, s.db, &s.background)
-	s.queues = &notifyqueue.Queues{Runner: s.db.Jobs, Max: int64(cmp.Or(opt.QueueMax, queueMaxDefault))}
+	s.queues = &notifyqueue.Queues{Runner: s.db.Jobs, FreeBytes: opt.FreeBytes, Rules: s.rulesOfEvents}
+	s.queues.SetMax(int64(opt.QueueMax))
 	s.splits = split.New(s.quotas, &s.background, split.Config{BeginPartitionMoves: opt.BeginPartitionMoves, CopyRowsMax: max(opt.CopyRowsMax, 0)})
 	s.txns = keytxn.New(s.quotas, keytxn.Config{Queues: s.queues, Days: lifecycle.Clock{Day: opt.Day}, AwaitTurn: s.splits.AwaitTurn})
 	s.feeds = changefeed.New(s.catalog)

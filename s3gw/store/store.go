@@ -38,6 +38,8 @@ var (
 	ErrConflict           = storeerr.ErrConflict
 	// ErrQuota: the bucket would hold more than its quota.
 	ErrQuota = storeerr.ErrQuota
+	// ErrQueueFull: too many events of the bucket wait for their target.
+	ErrQueueFull = storeerr.ErrQueueFull
 	// ErrLocked: the version is under retention or legal hold.
 	ErrLocked = storeerr.ErrLocked
 	// ErrNoObjectLock: a lock was asked for in a bucket without object lock.

@@ -170,8 +170,8 @@ go without one. A setting that you omit stays as it is. --keep-for is at most 36
 After its lock has ended, an object stays until you delete it, but ashlar audit omits its records.
 
 Up to four notification targets get all later records, in order and at least once, as
-{"AuditRecords":[...]}. ashlar notify status shows a target's queue as audit:NAME. If the queue
-overflows, the receiver sees a gap in seq. Fill it with ashlar audit --json --after-record NUMBER.
+{"AuditRecords":[...]}. ashlar notify status shows a target's queue as audit:NAME. While that is full,
+accounts other than the operator's cannot change their settings, except to revoke access.
 --targets replaces the list, so also name the targets that you want to keep.
 
 The command needs ashlar:ManageAuditLog, and to add a target also ashlar:GetAuditLog.`,

@@ -12,9 +12,9 @@ func notifyCommand() *cobra.Command {
 		Short: "Show queued and lost notifications by target",
 		Long: `Show queued and lost notifications by target.
 
-An event is kept until its target accepts it, for at most seven days. It is dropped after that time,
-or at once if its queue is full. The count of lost events is never reset. Targets that no gateway
-declares any more are listed too.`,
+An event is kept until its target accepts it. LOST counts the events that were discarded because
+their rule was removed while the target was behind, and those that versions 1 to 6 dropped. It is
+never reset. Targets that no gateway declares any more are listed too.`,
 		Args: cobra.NoArgs,
 	}, operate.NotifyStatus, &operate.Notifications{}, nil))
 }

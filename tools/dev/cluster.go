@@ -373,7 +373,8 @@ func (c *Cluster) serve(run context.Context) {
 			DefaultEncryption: c.cfg.DefaultEncryption, CompressNewBuckets: c.cfg.Compress, Console: c.console, ConsoleMode: c.cfg.ConsoleMode, Cluster: gatewayQuorum{c.place, c.collector}, Splits: c.place, Replication: c.remotes,
 			HostID: "dev", Metrics: all, Log: c.log, Keys: c.keys, Keyring: c.keys, SetDiskKeys: c.collector.SetDiskKeys, LifecycleDay: c.cfg.LifecycleDay, PartitionBytes: c.cfg.PartitionBytes, Capacity: c.place.Capacity, Disturbances: c.place.Disturbances,
 			WebsiteDomains: []string{websiteDomain}, Targets: c.cfg.targets(), Issuers: c.cfg.OIDCIssuers, TrustedProxies: c.cfg.proxies(), ReportJobs: c.collector.ReportFailingJob, ReportSite: c.collector.ReportSite,
-			Limits: s3gw.Limits{ShutdownDelay: c.cfg.ShutdownDelay, ShutdownGrace: max(c.cfg.ShutdownGrace, 1)}, // zero is the default of Limits
+			ReportQueues: c.collector.ReportQueues,
+			Limits:       s3gw.Limits{ShutdownDelay: c.cfg.ShutdownDelay, ShutdownGrace: max(c.cfg.ShutdownGrace, 1)}, // zero is the default of Limits
 		}); err != nil {
 			c.log.Error("gateway", "error", err)
 		}

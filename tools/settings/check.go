@@ -181,6 +181,8 @@ func (f *File) gatewayRemarks(c *s3gw.Config, say func(key, text string)) {
 	}
 	if c.NotifyQueueMax != 0 && len(c.Notify) == 0 {
 		say("notify-queue-max", "has no effect without [[notify]]")
+	} else if c.NotifyQueueMax != 0 {
+		say("notify-queue-max", "makes changes get 503 once so many events wait: remove it, unless you want a lower limit than the free space gives")
 	}
 }
 

@@ -81,12 +81,12 @@ func TestManualHasTheDefaults(t *testing.T) {
 		"shutdown-delay":     time.Duration(source(t, "s3gw/gateway.go", `shutdownDelay = (.*)`).(int64)),
 		"shutdown-grace":     time.Duration(source(t, "s3gw/gateway.go", `shutdownGrace = (.*)`).(int64)),
 		"partition-bytes":    source(t, "s3gw/internal/buckets/split/plan.go", `partitionBytesUsual = (.*)`),
-		"notify-queue-max":   source(t, "s3gw/store/*.go", `queueMaxDefault += (.*)`),
+		"notify-queue-max":   0,
 		"replication.region": "us-east-1", "replication.plain-http": false, "replication.delete-versions": false,
 		"replication.only-allowed-destinations": false, "replication.lifecycle-markers": false, "replication.verbatim-keys": false,
-		"replication.bytes-per-second": 0,
-		"replication.requests":         source(t, "s3gw/internal/replication/transfer/link.go", `RequestsDefault = (.*)`),
-		"object-ownership":             s3.OwnerEnforced, "answers": s3gw.AnswersAWS, "console-mode": source(t, "s3gw/console/mode.go", `ModeStatus = (.*)`), "vault.mount": source(t, "s3gw/transit/transit.go", `cfg.Mount = (.*)`),
+		"replication.bytes-per-second": 0, "replication.unencrypted-replicas": false,
+		"replication.requests": source(t, "s3gw/internal/replication/transfer/link.go", `RequestsDefault = (.*)`),
+		"object-ownership":     s3.OwnerEnforced, "answers": s3gw.AnswersAWS, "console-mode": source(t, "s3gw/console/mode.go", `ModeStatus = (.*)`), "vault.mount": source(t, "s3gw/transit/transit.go", `cfg.Mount = (.*)`),
 	}}
 	for key, name := range map[string]string{"oidc.label": "label", "oidc.username-claim": "usernameClaim", "oidc.groups-claim": "groupsClaim", "ldap.username-attribute": "usernameAttribute",
 		"sign-on.check-every": "checkEvery", "sign-on.revoke-within": "revokeWithin", "sign-on.key-lifetime": "keyLifetime"} {

@@ -8,7 +8,7 @@ package job
 //	feed                        2 s                          12 s         all
 //	feed trim                   30 s                         90 s         all
 //	events TARGET               2 s, and after each event    30 s         16
-//	event sweep                 1 h                          none         1
+//	event sweep                 10 s; 1 h without events     30 s         4
 //	spread                      2 to 60 s                    3 intervals  shard 0 only
 //	partitions                  1 s                          10 s         shard 0 only
 //	rewrite                     1 s                          20 s         4
@@ -24,4 +24,4 @@ package job
 //
 // Each gateway rotates through the idle shards in its own order, so several gateways find new work sooner
 // than one. Three failures in a row, over a minute or more, appear in the cluster's status: SPLIT_STALLED
-// for a split, and JOB_FAILING for the other jobs.
+// for a split, EVENTS_BEHIND for events, and JOB_FAILING for the other jobs.

@@ -46,7 +46,7 @@ func withRawMetadata(h http.Header, o *store.Object) http.Header {
 	return h
 }
 
-// creationHeaders make a version under a rule, without its tags and lock.
+// creationHeaders make a version under a rule, without its encryption, tags and lock.
 func creationHeaders(o *store.Object, rule *replication.Rule) http.Header {
 	h, d := attributeHeaders(o), &rule.Destination
 	set(h, "X-Amz-Storage-Class", cmp.Or(d.StorageClass, o.StorageClass))
@@ -56,12 +56,6 @@ func creationHeaders(o *store.Object, rule *replication.Rule) http.Header {
 	set(h, "X-Amz-Expected-Bucket-Owner", d.Account)
 	if d.AccessControlTranslation != nil {
 		h.Set("X-Amz-Acl", "bucket-owner-full-control")
-	}
-	if o.EncryptedBy(store.SSEKMS) {
-		h.Set("X-Amz-Server-Side-Encryption", string(store.SSEKMS))
-		if d.EncryptionConfiguration != nil {
-			set(h, "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id", d.EncryptionConfiguration.ReplicaKmsKeyID)
-		}
 	}
 	return h
 }

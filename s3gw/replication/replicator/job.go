@@ -168,7 +168,7 @@ func (s *sender) deliver(ctx context.Context, o *store.Object, d store.Delivery,
 		}
 	}
 	if lacks && s.ours(o) {
-		next.Version, err = s.destination().create(ctx, o, s.rule(o))
+		next.Version, err = s.create(ctx, o, s.rule(o))
 		next.Sent = time.Now()
 	}
 	if err != nil {

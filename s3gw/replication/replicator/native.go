@@ -7,7 +7,6 @@ import (
 	"net/url"
 
 	"ashlar/s3gw/internal/replication/transfer"
-	"ashlar/s3gw/replication"
 	"ashlar/s3gw/store"
 )
 
@@ -30,7 +29,7 @@ func (n native) check(response http.Header, err error) error {
 	return err
 }
 
-func (n native) create(ctx context.Context, o *store.Object, rule *replication.Rule) (string, error) {
+func (n native) create(ctx context.Context, o *store.Object, creation http.Header) (string, error) {
 	id := o.Replication.ID.String()
 	if o.DeleteMarker {
 		return id, n.post(ctx, o.Key, replicaQuery(ActionMarker, o), http.Header{}, content{})
@@ -41,19 +40,19 @@ func (n native) create(ctx context.Context, o *store.Object, rule *replication.R
 			return id, err
 		}
 	}
-	h := withBypass(withState(creationHeaders(o, rule), o.Tags, o.Lock), n.bypassed(o))
+	h := withBypass(withState(creation.Clone(), o.Tags, o.Lock), n.bypassed(o))
 	if o.PartBytes == nil && (brief || !n.acceptsChunks()) {
 		q := request{method: http.MethodPost, key: o.Key, query: replicaQuery(ActionPut, o), header: withChecksum(h, o.Checksum)}
 		return id, n.check(n.putObject(ctx, o, q))
 	}
 	if o.PartBytes == nil {
 		only := shippedPart{bytes: o.Bytes, header: withChecksum(h, o.Checksum)}
-		sh := &shipment{remote: n.remote, object: o, creation: creationHeaders(o, rule), parts: []shippedPart{only}}
+		sh := &shipment{remote: n.remote, object: o, creation: creation.Clone(), parts: []shippedPart{only}}
 		err := n.begin(o).Send(ctx, []transfer.Part{{Bytes: int64(o.Bytes)}}, sh)
 		n.endUploads(ctx, o, err)
 		return id, err
 	}
-	return id, n.upload(ctx, o, creationHeaders(o, rule), o.PartSums, func(upload string, list content) error {
+	return id, n.upload(ctx, o, creation.Clone(), o.PartSums, func(upload string, list content) error {
 		q := replicaQuery(ActionComplete, o)
 		q.Set(ParameterUpload, upload)
 		return n.post(ctx, o.Key, q, h, list)

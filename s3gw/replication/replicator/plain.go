@@ -35,14 +35,14 @@ func (p plain) checkKey(ctx context.Context, key string) error {
 }
 
 // put sends the content of a version, and leaves out what the target is found not to accept.
-func (p plain) put(ctx context.Context, o *store.Object, rule *replication.Rule) (http.Header, error) {
+func (p plain) put(ctx context.Context, o *store.Object, creation http.Header) (http.Header, error) {
 	kind := ""
 	if o.Checksum != nil && (o.PartBytes == nil || o.PartSums != nil) {
 		kind = fmt.Sprint(o.Checksum.Algorithm, s3.ChecksumType(o.Checksum), o.PartBytes == nil)
 	}
 	_, rejected := p.target.noSums.Load(kind)
 	for sum, raw := kind != "" && !rejected, false; ; {
-		h := withState(creationHeaders(o, rule), o.Tags, inForce(o.Lock))
+		h := withState(creation.Clone(), o.Tags, inForce(o.Lock))
 		if raw {
 			h = withRawMetadata(h, o)
 		}
@@ -80,14 +80,20 @@ func (p plain) send(ctx context.Context, o *store.Object, h http.Header, withSum
 	return response, err
 }
 
-func (p plain) create(ctx context.Context, o *store.Object, rule *replication.Rule) (id string, err error) {
+func (p plain) create(ctx context.Context, o *store.Object, creation http.Header) (id string, err error) {
 	var response http.Header
 	switch err = p.checkKey(ctx, o.Key); {
 	case err != nil:
 	case o.DeleteMarker:
 		response, err = p.do(ctx, request{method: http.MethodDelete, key: o.Key})
+	case p.mustEncrypt(o, creation) && p.target.ignoresEncryption.Load():
+		err = errUnencrypted
 	default:
-		response, err = p.put(ctx, o, rule)
+		if response, err = p.put(ctx, o, creation); err == nil && p.mustEncrypt(o, creation) {
+			if err := p.checkEncrypted(ctx, o, response); err != nil {
+				return "", err
+			}
+		}
 	}
 	switch id = response.Get("X-Amz-Version-Id"); {
 	case err != nil || versioned(id):

@@ -16,8 +16,8 @@ import (
 
 // destination keeps copies of versions. If it lacks one, absent is true for the error.
 type destination interface {
-	// create makes a copy and returns its version id.
-	create(ctx context.Context, o *store.Object, rule *replication.Rule) (string, error)
+	// create makes a copy and returns its version id. It does not change the headers.
+	create(ctx context.Context, o *store.Object, creation http.Header) (string, error)
 	// update gives a copy the changes to tags and lock that o has had since the delivery.
 	update(ctx context.Context, o *store.Object, d store.Delivery) error
 	// has looks up a copy, and changes nothing.
@@ -32,10 +32,11 @@ type remote struct {
 	target *Target
 	source *store.Store
 
-	meter     transfer.Meter
-	transfers transfers
-	uploads   openUploads
-	rules     atomic.Pointer[remoteRules]
+	meter      transfer.Meter
+	transfers  transfers
+	uploads    openUploads
+	rules      atomic.Pointer[remoteRules]
+	encryption atomic.Pointer[remoteEncryption]
 }
 
 func (r *remote) do(ctx context.Context, q request) (http.Header, error) {

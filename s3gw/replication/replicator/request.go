@@ -51,7 +51,7 @@ func isPermanent(err error) bool {
 		return false
 	}
 	status := s3client.StatusOf(err)
-	return errors.Is(err, errKey) || errors.Is(err, errFolder) || status == http.StatusNotImplemented ||
+	return errors.Is(err, errKey) || errors.Is(err, errFolder) || errors.Is(err, errUnencrypted) || status == http.StatusNotImplemented ||
 		status/100 == 4 && status != http.StatusRequestTimeout && status != http.StatusConflict && status != http.StatusTooManyRequests
 }
 

@@ -48,6 +48,8 @@ type Config struct {
 	LifecycleMarkers bool `toml:"lifecycle-markers,omitempty"`
 	// VerbatimKeys says that the store keeps object keys such as "/a" and "a/../b" as they are.
 	VerbatimKeys bool `toml:"verbatim-keys,omitempty"`
+	// UnencryptedReplicas leaves the replicas of SSE-S3 versions to the default encryption of their destination.
+	UnencryptedReplicas bool `toml:"unencrypted-replicas,omitempty"`
 	// DeleteVersions also deletes at the target a version that a client deletes permanently.
 	DeleteVersions bool `toml:"delete-versions,omitempty"`
 	// Requests is how many requests each gateway sends at once, at most.
@@ -68,6 +70,8 @@ type Target struct {
 	allBlanks atomic.Bool // it folds all white space in signed headers
 	assembles atomic.Bool // its last probe had AssemblesHeader
 	noSums    sync.Map    // the kinds of checksum that it has rejected
+	// ignoresEncryption: it has stored a replica unencrypted, although it was asked to encrypt it.
+	ignoresEncryption atomic.Bool
 }
 
 // Targets are the declared targets by name.

@@ -228,8 +228,8 @@
 // on the directory's shard.
 //
 // Two counters go with each queue of a shard, whatever the bucket: 'n' its rows, 'l'
-// the events that were not kept: because there were too many rows, or none could be
-// sent for too long. Both are exact.
+// the events that were not kept: their rule was removed while the target was behind,
+// their row was damaged, or a release before version 7 dropped them. Both are exact.
 //
 // Which notifications a bucket has is in its directory row alone: a gateway follows a
 // change within the time for which it keeps that row.

@@ -124,6 +124,8 @@ type shared struct {
 	catchingUp bool
 	// overflowing: the metadata has twice KeepBytes, so the records do not reach the bucket.
 	overflowing atomic.Bool
+	// targetFull: the queue of a target is full.
+	targetFull atomic.Bool
 
 	shares   shares
 	backlog  backlog
@@ -188,6 +190,7 @@ func (l *Log) turn(ctx context.Context, t *job.Turn) error {
 		return job.Skip(err)
 	}
 	l.overflowing.Store(st.head.Value.Bytes-st.tail.Value.Bytes > 2*l.KeepBytes)
+	l.checkTargets(ctx, st.settings.Value.Notify)
 	_ = l.protect(ctx, st.settings.Value.Bucket) // an older gateway may have named it; the next turn tries again
 	if err = l.archive(ctx, t, st); conflict(err) {
 		return nil

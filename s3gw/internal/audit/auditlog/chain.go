@@ -86,7 +86,7 @@ func (l *Log) chain(ctx context.Context, st *state, collect bool) error {
 	}
 	targets := slices.Compact(slices.Sorted(slices.Values(slices.Concat(h.Notify, st.settings.Value.Notify))))
 	h.Notify = st.settings.Value.Notify
-	queues, err := l.enqueue(ctx, txn, targets, records)
+	queues, err := l.enqueue(txn, targets, records)
 	if err != nil {
 		return err
 	}
@@ -127,18 +127,11 @@ func (l *Log) collect(ctx context.Context, st *state) (records [][]byte) {
 }
 
 // enqueue adds the lines to the event queue of each target. They share one key, so they are sent in order.
-func (l *Log) enqueue(ctx context.Context, txn *meta.Txn, targets []string, lines [][]byte) (queues []string, err error) {
+// A full queue takes them too, and Admit slows their sources instead.
+func (l *Log) enqueue(txn *meta.Txn, targets []string, lines [][]byte) (queues []string, err error) {
 	now := l.Now()
 	for _, target := range targets {
 		queue := notifyqueue.AuditQueue(target)
-		full, err := l.Full(ctx, 0, queue)
-		if err != nil {
-			return nil, err
-		}
-		if full {
-			txn.Adds = append(txn.Adds, meta.Add{Key: row.Queued(queue, row.CountLost), Delta: int64(len(lines))})
-			continue
-		}
 		queues = append(queues, queue)
 		txn.Adds = append(txn.Adds, meta.Add{Key: row.Queued(queue, row.CountEvents), Delta: int64(len(lines))})
 		for i, line := range lines {

@@ -195,7 +195,7 @@ func TestADamagedPendingRowCountsAsLost(t *testing.T) {
 func TestAFullQueueDoesNotHoldUpTheLog(t *testing.T) {
 	inWorld(t, func(w *world) {
 		l := w.logWith(audit.Settings{Notify: []string{"siem"}})
-		l.Max = 2
+		l.SetMax(2)
 		w.pend("a", "b")
 		w.chained(l)
 		time.Sleep(notifyqueue.LookEvery)
@@ -203,7 +203,7 @@ func TestAFullQueueDoesNotHoldUpTheLog(t *testing.T) {
 		if len(w.chained(l)) != 5 {
 			w.Error("the log lacks records")
 		}
-		w.expectQueue(l, 2, 3)
+		w.expectQueue(l, 5, 0)
 	})
 }
 

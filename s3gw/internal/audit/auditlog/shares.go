@@ -5,12 +5,14 @@ package auditlog
 // account's, so that one cannot stop the others. The operator's account has no limit, but each of its users has.
 
 import (
+	"context"
 	"strings"
 	"sync"
 	"time"
 
 	"ashlar"
 	"ashlar/s3gw/audit"
+	"ashlar/s3gw/internal/events/notifyqueue"
 	"ashlar/s3gw/s3"
 )
 
@@ -143,8 +145,24 @@ func (l *Log) Admit(r audit.Record) (*audit.Change, error) {
 		return nil, s3.E(s3.SlowDown, "This user or account has used up its share of the audit log for "+string(p)+". Send fewer of them.")
 	case p == forChanges && r.Account != l.Operator && !isRoot(&r) && l.overflowing.Load(): // any change can be a root's way to stop a leak
 		return nil, s3.E(s3.SlowDown, "The audit log cannot move its records to its bucket. Try again later, or tell the operator.")
+	case p == forChanges && r.Account != l.Operator && l.targetFull.Load():
+		return nil, s3.E(s3.SlowDown, "Too many audit records wait for their target. Try again later, or tell the operator.")
 	}
 	return audit.NewAdmittedChange(r), nil
+}
+
+// checkTargets notes whether the queue of a target is full. After an error, the last result stands.
+func (l *Log) checkTargets(ctx context.Context, targets []string) {
+	for _, target := range targets {
+		switch full, err := l.Full(ctx, 0, notifyqueue.AuditQueue(target)); {
+		case err != nil:
+			return
+		case full:
+			l.targetFull.Store(true)
+			return
+		}
+	}
+	l.targetFull.Store(false)
 }
 
 // admitRecord charges a record that has no transaction. One whose request could not be rejected in time,

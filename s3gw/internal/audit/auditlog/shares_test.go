@@ -115,3 +115,24 @@ func TestTenantsWaitWhileRecordsCannotLeave(t *testing.T) {
 		}
 	})
 }
+
+func TestAFullTargetQueueSlowsTenants(t *testing.T) {
+	inWorld(t, func(w *world) {
+		g := w.gateway()
+		notifies := func(targets ...string) {
+			w.must(g.Configure(w.Context(), func(s *audit.Settings) error { s.Notify = targets; return nil }))
+			time.Sleep(2 * pollEvery)
+		}
+		g.SetMax(5)
+		notifies("siem")
+		g.changes(5)
+		time.Sleep(2 * pollEvery)
+		if g.send("1", "root", "s3:PutBucketPolicy") || !g.send("1", "root", "iam:DeleteAccessKey") || !g.send("operator", "root", "s3:PutBucketPolicy") {
+			w.Error("want only the tenant's change rejected")
+		}
+		notifies()
+		if !g.send("1", "root", "s3:PutBucketPolicy") {
+			w.Error("a former target slows tenants")
+		}
+	})
+}

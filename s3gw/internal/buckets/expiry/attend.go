@@ -52,7 +52,7 @@ func (s *Service) attend(ctx context.Context, shard ashlar.ShardID, r *meta.Row)
 	switch {
 	case err == storeerr.ErrNothing || errors.Is(err, storeerr.ErrNoSuchBucket):
 		err = s.DB.DeleteUnlessChanged(ctx, shard, r)
-	case err == catalog.ErrFilling:
+	case err == catalog.ErrFilling, errors.Is(err, storeerr.ErrQueueFull):
 		return false, errLater
 	case err == storeerr.ErrIdle, err == storeerr.ErrPartitionMoved, s.passesOver("", err):
 		return false, nil

@@ -4,10 +4,14 @@
 // target has a job in every gateway that knows it. It sends the events of a key one after the
 // other, and deletes a row when the target has acknowledged it. A key whose event is rejected waits
 // alone. If the target accepts nothing, all keys wait. Package courier speaks the targets' protocols.
+//
+// No event is dropped for its age or for lack of space. A full queue rejects the changes that fill it (bound.go).
+// The watch reports queues that are behind, and frees the events whose rules were removed (watch.go).
 package notifyqueue
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -15,6 +19,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ashlar"
@@ -24,32 +29,28 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
-const (
-	// LookEvery is for how long the length of a queue is cached, for up to looksMax queues.
-	LookEvery, looksMax = time.Second, 4096
-	// The sequencer of an event has its log index in the low bits, and above them the moves of its partition.
-	logIndexBits = 48
-)
+// The sequencer of an event has its log index in the low bits, and above them the moves of its partition.
+const logIndexBits = 48
 
-// Queues is what a gateway knows of the queues of all targets.
+// Queues is what a gateway knows of the queues of all targets. Set the exported fields before any other use.
 type Queues struct {
 	*job.Runner
-	// Max is how many events of a target a shard keeps.
-	Max int64
+	// FreeBytes, if set, returns the space that is left for metadata.
+	FreeBytes func(context.Context) (uint64, error)
+	// Rules reads the notification rules of a bucket from the metadata. exists is false if it was deleted.
+	Rules func(ctx context.Context, name string, id ashlar.BucketID) (rules *notify.Config, exists bool, err error)
+	// AuditTargets, if set, reads the targets of the audit log.
+	AuditTargets func(context.Context) ([]string, error)
+
+	max atomic.Int64 // see SetMax
 
 	mu      sync.Mutex
-	looks   map[shardQueue]look
+	looks   map[queuePart]look
+	space   space
 	senders map[string]*sender // by target
-}
-
-type shardQueue struct {
-	shard  ashlar.ShardID
-	target string
-}
-
-type look struct {
-	full  bool
-	until time.Time
+	// filled are the shards in which this gateway has counted events since the watch last looked.
+	filled  map[ashlar.ShardID]bool
+	watched map[ashlar.ShardID]shardBacklogs
 }
 
 // AuditQueue names the queue of a target's audit records. No target's name has a colon.
@@ -80,32 +81,6 @@ func Decode(r *meta.Row) (*notify.Event, error) {
 	}, nil
 }
 
-// Full reports whether a queue of a shard holds Max events. More may arrive within LookEvery.
-func (qs *Queues) Full(ctx context.Context, shard ashlar.ShardID, target string) (bool, error) {
-	at, now := shardQueue{shard, target}, qs.Now()
-	qs.mu.Lock()
-	seen := qs.looks[at]
-	qs.mu.Unlock()
-	if now.Before(seen.until) {
-		return seen.full, nil
-	}
-	n, err := qs.count(ctx, shard, target)
-	if err != nil {
-		return false, err
-	}
-	seen = look{full: n.events >= qs.Max, until: now.Add(LookEvery)}
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-	if qs.looks == nil || len(qs.looks) >= looksMax {
-		qs.looks = map[shardQueue]look{}
-	}
-	if seen.full && !qs.looks[at].full {
-		qs.Log.Error("store: an event queue is full: new events are dropped and counted until it has space", "target", target, "shard", shard)
-	}
-	qs.looks[at] = seen
-	return seen.full, nil
-}
-
 // counts are the counters of a queue of a shard.
 type counts struct{ events, lost int64 }
 
@@ -124,6 +99,9 @@ func (qs *Queues) count(ctx context.Context, shard ashlar.ShardID, target string
 		case r.Key[len(r.Key)-1] == row.CountLost:
 			n.lost = v
 		}
+	}
+	if n.events > 0 {
+		qs.noteFilled(shard)
 	}
 	return n, nil
 }
@@ -166,47 +144,61 @@ func (qs *Queues) List(ctx context.Context, shards int) (list []Queue, err error
 
 // add adds what a shard has.
 func (qs *Queues) add(ctx context.Context, shard ashlar.ShardID, queues map[string]*Queue) error {
-	page, err := qs.Scan(ctx, shard, meta.ScanRequest{Start: []byte{row.KindQueued}, End: []byte{row.KindQueued + 1}})
+	all, err := qs.countAll(ctx, shard)
 	if err != nil {
 		return err
 	}
-	for i := range page.Rows {
-		name, which, ok := bytes.Cut(page.Rows[i].Key[1:], []byte{0})
-		n, err := row.DecodeCounter(page.Rows[i].Key, page.Rows[i].Value)
-		if err != nil || !ok || len(which) != 1 {
-			return errors.Join(err, ashlar.E("store: queue", hex.EncodeToString(page.Rows[i].Key), ashlar.Corrupt, nil))
+	for target, n := range all {
+		q := cmp.Or(queues[target], &Queue{Target: target})
+		queues[target] = q
+		q.Pending, q.Lost = q.Pending+n.events, q.Lost+n.lost
+		if n.events <= 0 {
+			continue
 		}
-		q := queues[string(name)]
-		if q == nil {
-			q = &Queue{Target: string(name)}
-			queues[q.Target] = q
+		key, at, err := qs.oldest(ctx, shard, target, meta.ScanRowsMax)
+		if err != nil {
+			return err
 		}
-		switch which[0] {
-		case row.CountLost:
-			q.Lost += n
-		case row.CountEvents:
-			q.Pending += n
-			if n > 0 {
-				if err := qs.oldest(ctx, shard, q); err != nil {
-					return err
-				}
-			}
+		if key != nil && (q.Oldest.IsZero() || at.Before(q.Oldest)) {
+			q.Oldest = at
 		}
 	}
 	return nil
 }
 
-// oldest looks for the oldest event of a queue of a shard.
-func (qs *Queues) oldest(ctx context.Context, shard ashlar.ShardID, q *Queue) error {
-	prefix := row.Queue(q.Target)
-	page, err := qs.Scan(ctx, shard, meta.ScanRequest{Start: prefix, End: row.Successor(prefix), KeysOnly: true})
+// countAll returns the counters of a shard's queues, by target.
+func (qs *Queues) countAll(ctx context.Context, shard ashlar.ShardID) (map[string]counts, error) {
+	page, err := qs.Scan(ctx, shard, meta.ScanRequest{Start: []byte{row.KindQueued}, End: []byte{row.KindQueued + 1}})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for i := range page.Rows {
-		if at, ok := row.ParseEvent(page.Rows[i].Key); ok && (q.Oldest.IsZero() || at.ID.Time().Before(q.Oldest)) {
-			q.Oldest = at.ID.Time()
+	all := map[string]counts{}
+	for _, r := range page.Rows {
+		name, which, ok := bytes.Cut(r.Key[1:], []byte{0})
+		value, err := row.DecodeCounter(r.Key, r.Value)
+		if err != nil || !ok || len(which) != 1 {
+			return nil, errors.Join(err, ashlar.E("store: queue", hex.EncodeToString(r.Key), ashlar.Corrupt, nil))
+		}
+		n := all[string(name)]
+		switch which[0] {
+		case row.CountLost:
+			n.lost = value
+		case row.CountEvents:
+			n.events = value
+		}
+		all[string(name)] = n
+	}
+	return all, nil
+}
+
+// oldest returns the row key and the time of the oldest among the first events of a queue, or nil.
+func (qs *Queues) oldest(ctx context.Context, shard ashlar.ShardID, target string, among int) (key []byte, at time.Time, err error) {
+	prefix := row.Queue(target)
+	page, err := qs.Scan(ctx, shard, meta.ScanRequest{Start: prefix, End: row.Successor(prefix), Limit: among, KeysOnly: true})
+	for _, r := range page.Rows {
+		if e, ok := row.ParseEvent(r.Key); ok && (key == nil || e.ID.Time().Before(at)) {
+			key, at = r.Key, e.ID.Time()
 		}
 	}
-	return nil
+	return bytes.Clone(key), at, err
 }

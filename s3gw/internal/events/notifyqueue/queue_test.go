@@ -119,7 +119,7 @@ func TestEventsOfVersions(t *testing.T) {
 // that is wanted, and waits for nobody.
 func TestTargetsAreTested(t *testing.T) {
 	r := NewRig(t)
-	r.Events().Max = 2
+	r.Events().SetMax(2)
 	Want(t, r.CreateBucket(r.Ctx, "me", "told", ""), nil)
 	ctx := store.WithOrigin(r.Ctx, &store.Origin{Principal: "AKID", Source: "10.0.0.1", Request: "REQ", Host: "gw1"})
 	rule := func(id, target, event string) notify.Rule {
@@ -145,13 +145,13 @@ func TestTargetsAreTested(t *testing.T) {
 			t.Errorf("%s: %+v", target, got)
 		}
 	}
-	for range 4 { // more than a queue holds
+	for range 4 { // also into a full queue
 		r.Clock.Advance(notifyqueue.LookEvery)
 		Want(t, r.SetNotification(ctx, "told", config, true), nil)
 	}
 	r.Audit(t)
 	list, err := r.Queues(r.Ctx)
-	if err != nil || len(list) != 2 || list[0].Pending != 2 || list[0].Lost != 2 || list[1].Pending != 2 || list[1].Lost != 2 {
+	if err != nil || len(list) != 2 || list[0].Pending != 4 || list[0].Lost != 0 || list[1].Pending != 4 || list[1].Lost != 0 {
 		t.Errorf("%+v, %v", list, err)
 	}
 }
@@ -260,84 +260,15 @@ func TestEventsWaitForTheirTarget(t *testing.T) {
 		}
 	}
 	r.Audit(t)
-	// One that nobody ever takes is given up in the end, and counted.
+	// No event is too old.
 	r.Put(t, "b", "bad", "x")
 	e.Deaf = func(*notify.Event) error { return errDeaf }
-	r.Clock.Advance(notifyqueue.Keep + time.Hour)
+	r.Clock.Advance(400 * 24 * time.Hour)
 	_, _, err = Pour(r.Ctx, r.Store, &e)
-	Want(t, err, nil)
-	_, _, err = Pour(r.Ctx, r.Store, &e)
-	Want(t, err, nil)
-	if st := r.QueueStats("ear"); st.Lost != 1 || st.Pending != 0 || r.Census(t)[row.KindEvent] != 0 {
-		t.Errorf("%+v", st)
-	}
-	r.Audit(t)
-}
-
-// TestEventsBeyondTheBound: a queue that is full stops nobody from writing; what it
-// does not keep is counted.
-func TestEventsBeyondTheBound(t *testing.T) {
-	r := NewRig(t)
-	r.Events().Max = 4
-	r.Tells(t, "b")
-	const writes = 60
-	for i := range writes {
-		r.Put(t, "b", Numbered(i), "x")
-		r.Clock.Advance(notifyqueue.LookEvery)
-	}
-	r.Audit(t)
-	var e Ear
-	_, _, err := Pour(r.Ctx, r.Store, &e)
-	Want(t, err, nil)
-	_, _, err = Pour(r.Ctx, r.Store, &Ear{}) // to look once more
-	Want(t, err, nil)
-	kept := len(e.Heard)
-	if list, err := r.Queues(r.Ctx); err != nil || len(list) != 1 || list[0] != (store.Queue{Target: "ear", Lost: int64(writes - kept)}) {
-		t.Errorf("%+v, %v", list, err)
-	}
-	if st := r.QueueStats("ear"); kept != 4*Shards || st.Lost != int64(writes-kept) || st.Pending != 0 {
-		t.Errorf("%d kept, %+v", kept, st)
-	}
-	r.Clock.Advance(notifyqueue.LookEvery)
-	r.Put(t, "b", "again", "x")
-	list, err := r.Queues(r.Ctx)
-	if age := r.Clock.Now().Sub(list[0].Oldest); err != nil || list[0].Pending != 1 || age < 0 || age > time.Second {
-		t.Errorf("%+v, %v", list, err)
-	}
-}
-
-// TestEventsOfDeletedBuckets: what was told to happen is told, also when the bucket is
-// gone; and what nobody sends any more goes in the end.
-func TestEventsOfDeletedBuckets(t *testing.T) {
-	r := NewRig(t)
-	r.Tells(t, "b", notify.Rule{ID: "1", ARN: notify.ARN("ear", "webhook"), Events: AllEvents[:1]},
-		notify.Rule{ID: "2", ARN: notify.ARN("gone", "webhook"), Events: AllEvents[1:]})
-	r.Put(t, "b", "k", "x")
-	Want(t, Unput(r.Ctx, r.Store, "b", "k", store.Conditions{}), nil)
-	Want(t, r.DeleteBucket(r.Ctx, "b"), nil)
-	var e Ear
-	_, _, err := Pour(r.Ctx, r.Store, &e)
-	Want(t, err, nil)
-	if len(e.Heard) != 1 {
-		t.Errorf("%v", e.Heard)
-	}
-	sweep := func() {
-		_, err := r.Events().Sweeper([]string{"ear"}).Round(r.Ctx)
-		Want(t, err, nil)
-	}
-	sweep()
-	if n := r.Census(t)[row.KindEvent]; n != 1 {
-		t.Errorf("%d events, want that of the target that is gone", n)
-	}
-	r.Audit(t)
-	r.Clock.Advance(notifyqueue.Keep + time.Hour)
-	Want(t, r.CreateBucket(r.Ctx, "me", "b", ""), nil)
-	r.Tells(t, "b")
-	r.Put(t, "b", "k", "x")
-	r.Clock.Advance(notifyqueue.Keep + time.Hour)
-	sweep()
-	if n := r.Census(t)[row.KindEvent]; n != 1 { // that of the target that has a sender
-		t.Errorf("%d events after the sweep", n)
+	Want(t, err, errDeaf)
+	e.Deaf = nil
+	if sent, _, err := Pour(r.Ctx, r.Store, &e); sent != 1 || err != nil {
+		t.Errorf("%d sent after a year, %v", sent, err)
 	}
 	r.Audit(t)
 }

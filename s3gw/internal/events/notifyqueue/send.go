@@ -97,7 +97,7 @@ func (q *sender) page(ctx context.Context, t *job.Turn, st *shardState) (next []
 		}
 	}
 	if len(lost) > 0 {
-		q.Log.Error("store: events that could not be delivered were dropped", "target", q.target, "events", len(lost), "after", Keep)
+		q.Log.Error("store: events that cannot be decoded were dropped", "target", q.target, "events", len(lost))
 	}
 	return next, rejection, q.takeOff(ctx, shard, st, done, lost)
 }
@@ -197,12 +197,12 @@ func (q *sender) send(ctx context.Context, keys [][]meta.Row, generation uint64,
 		group.Go(func() error {
 			r := &results[i]
 			for n := 0; n < len(rows) && r.err == nil && q.begin(ctx, until); n++ {
-				stale, err := q.sendOne(sending, &rows[n], generation)
+				damaged, err := q.sendOne(sending, &rows[n], generation)
 				q.end(err == nil)
 				switch {
 				case err == nil:
 					r.done = append(r.done, rows[n])
-				case stale:
+				case damaged:
 					r.lost = append(r.lost, rows[n])
 				default:
 					r.err = err
@@ -227,10 +227,10 @@ func outlive(ctx context.Context, while time.Duration) (context.Context, context
 // queue, and counts neither as sent nor as failed.
 var ErrDiscarded = errors.New("the event was discarded")
 
-// sendOne sends one event. stale says that one which cannot be sent is not worth
-// keeping any more.
-func (q *sender) sendOne(ctx context.Context, r *meta.Row, generation uint64) (stale bool, err error) {
+// sendOne sends one event. damaged says that its row cannot be decoded, so that it can never be sent.
+func (q *sender) sendOne(ctx context.Context, r *meta.Row, generation uint64) (damaged bool, err error) {
 	e, err := Decode(r)
+	damaged = ashlar.Is(err, ashlar.Corrupt)
 	if err == nil {
 		e.Generation = generation
 		err = q.deliver(ctx, e)
@@ -243,7 +243,7 @@ func (q *sender) sendOne(ctx context.Context, r *meta.Row, generation uint64) (s
 	st, now := &q.stats, q.Now()
 	if err != nil {
 		st.Failed++
-		return ashlar.Is(err, ashlar.Corrupt) || now.Sub(e.At) > Keep, err
+		return damaged, err
 	}
 	st.Sent++
 	st.Behind = max(0, now.Sub(e.At))

@@ -29,8 +29,6 @@ const (
 	FinishTimeout, commitTimeout = 2 * time.Second, 5 * time.Second
 	// RestMax is the longest pause before a target, or a key whose event it rejected, is tried again.
 	RestMax = 15 * time.Second
-	// Keep is how long an event that cannot be sent is kept.
-	Keep = 7 * 24 * time.Hour
 )
 
 var backoff = ashlar.Backoff{Min: time.Second, Max: RestMax}
@@ -74,7 +72,7 @@ type shardState struct {
 func (qs *Queues) Sender(target string, deliver func(context.Context, *notify.Event) error) *job.Worker {
 	q := &sender{Queues: qs, target: target, deliver: deliver, shards: map[ashlar.ShardID]*shardState{}, counts: map[ashlar.ShardID]counts{}}
 	q.changed = sync.NewCond(&q.mu)
-	q.worker = qs.Worker(job.Job{Name: "events " + target, Turn: q.turn, Shards: shardsOf(target), Every: pollEvery, Rotate: true, AtOnce: 16, Lease: lease})
+	q.worker = qs.Worker(job.Job{Name: senderJob + target, Turn: q.turn, Shards: shardsOf(target), Every: pollEvery, Rotate: true, AtOnce: 16, Lease: lease})
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	if qs.senders == nil {

@@ -17,20 +17,15 @@ const (
 )
 
 // Notify adds an event about a version of the key to the transaction, if a notification rule of the bucket matches.
-// If the target's queue is full, it counts the event as lost instead, so that a slow target blocks no write.
+// If the target's queue is full, it returns storeerr.ErrQueueFull, and the change must fail.
 func (ch *Change) Notify(ctx context.Context, name string, m *row.Object) error {
 	rule := ch.notification.Match(name, ch.Key)
 	if rule == nil || ch.Pass.Writer == writegate.Primary { // the primary site has told of it
 		return nil
 	}
 	target := rule.Target()
-	full, err := ch.s.Queues.Full(ctx, ch.Partition.Shard, target)
-	if err != nil {
+	if err := ch.s.Queues.Admit(ctx, ch.Partition.Shard, target, ch.Partition.Bucket); err != nil {
 		return err
-	}
-	if full {
-		ch.Adds = append(ch.Adds, meta.Add{Key: row.Queued(target, row.CountLost), Delta: 1})
-		return nil
 	}
 	e := &row.Event{
 		Format: row.Format, Name: name, AtNs: ch.At.UnixNano(), Rule: rule.ID, Bucket: ch.BucketName, Owner: ch.owner,

@@ -31,6 +31,8 @@ var (
 	ErrConflict           = errors.New("a conflicting request was running; try again")
 	// ErrQuota: the bucket would hold more than its quota.
 	ErrQuota = errors.New("the bucket has reached its quota")
+	// ErrQueueFull: the change would add an event to a queue that has no space for it.
+	ErrQueueFull = errors.New("too many events of the bucket wait for their target")
 	// ErrLocked: the version is under retention or legal hold.
 	ErrLocked = errors.New("the version is protected by object lock")
 	// ErrNoObjectLock: a lock was asked for in a bucket without object lock.
@@ -106,7 +108,7 @@ var kinds = map[error]ashlar.Kind{
 	ErrReplicated: ashlar.Invalid, ErrReplicaExists: ashlar.Exists,
 	ErrNoFeed: ashlar.NotFound, ErrCursorGone: ashlar.Stale, ErrSubscriptionChanged: ashlar.Stale,
 	ErrPartitionMoved: ashlar.Unavailable, ErrSplitting: ashlar.Denied,
-	ErrContended: ashlar.Busy, ErrStale: ashlar.Busy, ErrBadKey: ashlar.Invalid,
+	ErrContended: ashlar.Busy, ErrQueueFull: ashlar.Busy, ErrStale: ashlar.Busy, ErrBadKey: ashlar.Invalid,
 	ErrBadBucket: ashlar.Invalid, ErrBadPart: ashlar.Invalid, ErrBodyLength: ashlar.Invalid,
 }
 

@@ -20,6 +20,7 @@ var pathCauses = map[string]Kind{
 	pathAccountQuota:      "quota",
 	pathAdmitted:          "quota",
 	lateStep(meterJob):    "quota",
+	pathQueueFull:         "target-dies",
 	pathExpiry:            "expiry",
 	pathNoncurrentKept:    "expiry",
 	pathLoneMarker:        "expiry",

@@ -80,6 +80,7 @@ var kinds = []struct {
 	{"compression-plan", 0, (*world).convert},
 	{"batch-interrupted", 0, (*world).batchInterrupted}, // see addHardDisks
 	{"hide-names", 0, (*world).hideNames},               // see addHiddenNames
+	{"target-dies", 0, (*world).targetDies},             // see addDeadTarget
 	{"disk-read-only", 0, (*world).diskReadOnly},        // for these, see WithAgedDisks
 	{"pieces-damaged", 0, (*world).piecesDamaged},
 }

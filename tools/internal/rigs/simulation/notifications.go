@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -12,15 +13,50 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// Event notifications. The sender polls, so it runs only after the first objects and at the end.
+// Event notifications. The sender polls, so it runs only after the first objects, while the receiver
+// is down, and at the end.
 
 const (
 	targetName = "receiver"
 	// sendTime is enough for the sender to look at each shard once.
 	sendTime = 3 * time.Second
-	// eventsKept is less than the time after which the cluster may drop an event.
-	eventsKept = 6 * 24 * time.Hour
+	// deadTargetFor bounds an outage of the receiver, during which the senders poll.
+	deadTargetFor = 2 * time.Minute
+	// targetStream is the random stream that nothing else draws from.
+	targetStream = 0x746172676574
+
+	pathQueueFull = "write that a full event queue rejects"
 )
+
+func addDeadTarget(s *Scenario) {
+	r := rand.New(rand.NewPCG(s.Seed, targetStream))
+	if s.Seed > olderSeeds && s.Shape.Events && r.IntN(3) > 0 {
+		s.insert(r.IntN(len(s.Events)+1), Event{Kind: "target-dies", After: randomSpan(r), For: randomSpan(r), Count: 1, Pick: r.Uint64(), Requests: 4})
+	}
+}
+
+// targetDies has the receiver reject all events for a while, and leaves space for only a few. finishEvents
+// still requires an event for each object.
+func (w *world) targetDies(c choice) string {
+	if !w.shape.Events {
+		return ""
+	}
+	gateways, limit, length := slices.Clone(w.gateways), 1+c.Int64N(8), 2*eventPace+min(c.For, deadTargetFor)
+	dead := map[string]store.Deliver{targetName: func(context.Context, *notify.Event) error { return errors.New("the receiver is down") }}
+	for _, g := range gateways {
+		g.Events().SetMax(limit)
+		w.wg.Go(func() {
+			defer g.Events().SetMax(0)
+			ctx, cancel := context.WithTimeout(g.process.ctx, length)
+			defer cancel()
+			w.inBackground(func() { g.RunQueues(ctx, dead) })
+		})
+	}
+	w.putSoon(c.Rand, 4)
+	w.requests(c.Rand, 6, 2*eventPace)
+	w.after(length, func() { w.note("the receiver is back") })
+	return fmt.Sprintf("for %v, with space for %d events", length, limit)
+}
 
 func (w *world) sendEvents() {
 	ctx, cancel := context.WithTimeout(w.ctx, sendTime)
@@ -78,7 +114,7 @@ func (w *world) finishEvents() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		for _, o := range w.model.objects {
-			if o.live() && o.modified.After(w.setbacks.damaged) && time.Since(o.modified) < eventsKept && !slices.ContainsFunc(w.received, func(e notification) bool {
+			if o.live() && o.modified.After(w.setbacks.damaged) && !slices.ContainsFunc(w.received, func(e notification) bool {
 				return e.Key == o.key && e.Version == o.version && e.Bytes == uint64(len(o.contents[0]))
 			}) {
 				return fmt.Errorf("there is none for %v", o)

@@ -122,6 +122,7 @@ func Generate(seed uint64) Scenario {
 	addMerges(&s)
 	addHardDisks(&s)
 	addHiddenNames(&s)
+	addDeadTarget(&s)
 	return s
 }
 

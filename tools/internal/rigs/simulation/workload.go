@@ -379,6 +379,9 @@ func (w *world) checkError(method string, o *object, err error) {
 		w.count(path, nil)
 		return
 	}
+	if errors.Is(err, store.ErrQueueFull) {
+		w.count(pathQueueFull, nil)
+	}
 	switch ashlar.KindOf(err) {
 	case ashlar.Unavailable, ashlar.Busy, ashlar.Stale, ashlar.Full:
 	default:
