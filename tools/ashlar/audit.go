@@ -171,7 +171,7 @@ After its lock has ended, an object stays until you delete it, but ashlar audit 
 
 Up to four notification targets get all later records, in order and at least once, as
 {"AuditRecords":[...]}. ashlar notify status shows a target's queue as audit:NAME. While that is full,
-accounts other than the operator's cannot change their settings, except to revoke access.
+the users and roles of other accounts can change no settings, except to revoke access or delete.
 --targets replaces the list, so also name the targets that you want to keep.
 
 The command needs ashlar:ManageAuditLog, and to add a target also ashlar:GetAuditLog.`,

@@ -143,9 +143,10 @@ func (l *Log) Admit(r audit.Record) (*audit.Change, error) {
 		return audit.NewChange(r), nil
 	case !l.hasShare(&r, p):
 		return nil, s3.E(s3.SlowDown, "This user or account has used up its share of the audit log for "+string(p)+". Send fewer of them.")
-	case p == forChanges && r.Account != l.Operator && !isRoot(&r) && l.overflowing.Load(): // any change can be a root's way to stop a leak
+	case p != forChanges || r.Account == l.Operator || isRoot(&r): // any change can be a root's way to stop a leak
+	case l.overflowing.Load():
 		return nil, s3.E(s3.SlowDown, "The audit log cannot move its records to its bucket. Try again later, or tell the operator.")
-	case p == forChanges && r.Account != l.Operator && l.targetFull.Load():
+	case l.targetFull.Load():
 		return nil, s3.E(s3.SlowDown, "Too many audit records wait for their target. Try again later, or tell the operator.")
 	}
 	return audit.NewAdmittedChange(r), nil

@@ -127,11 +127,11 @@ func TestAFullTargetQueueSlowsTenants(t *testing.T) {
 		notifies("siem")
 		g.changes(5)
 		time.Sleep(2 * pollEvery)
-		if g.send("1", "root", "s3:PutBucketPolicy") || !g.send("1", "root", "iam:DeleteAccessKey") || !g.send("operator", "root", "s3:PutBucketPolicy") {
+		if g.send("1", "user/ann", "s3:PutBucketPolicy") || !g.send("1", "user/ann", "iam:DeleteAccessKey") || !g.send("operator", "user/ann", "s3:PutBucketPolicy") {
 			w.Error("want only the tenant's change rejected")
 		}
 		notifies()
-		if !g.send("1", "root", "s3:PutBucketPolicy") {
+		if !g.send("1", "user/ann", "s3:PutBucketPolicy") {
 			w.Error("a former target slows tenants")
 		}
 	})

@@ -88,7 +88,7 @@ func (qs *Queues) measureSpace(ctx context.Context) {
 	qs.space.freeBytes, qs.space.known = free, true
 }
 
-// Admit returns storeerr.ErrQueueFull if a bucket must add no event to a queue. Its answer may be LookEvery old.
+// Admit returns storeerr.ErrQueueFull if a bucket must add no event to a queue. Its result may be LookEvery old.
 func (qs *Queues) Admit(ctx context.Context, shard ashlar.ShardID, target string, bucket ashlar.BucketID) error {
 	events, err := qs.length(ctx, shard, target)
 	limit := qs.limit()
@@ -109,7 +109,7 @@ func (qs *Queues) Admit(ctx context.Context, shard ashlar.ShardID, target string
 	return err
 }
 
-// Full reports whether a queue of a shard has reached its limit. Its answer may be LookEvery old.
+// Full reports whether a queue of a shard has reached its limit. Its result may be LookEvery old.
 func (qs *Queues) Full(ctx context.Context, shard ashlar.ShardID, target string) (bool, error) {
 	events, err := qs.length(ctx, shard, target)
 	return events >= qs.limit(), err

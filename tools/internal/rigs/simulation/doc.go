@@ -46,6 +46,7 @@
 //     bucket and its owner, rotate keys as in docs/tasks/keys.md, back up, restore, recover shards.
 //   - Compression: in a third of the seeds above 100, it is switched on and off, and plans convert the versions.
 //   - Hidden names: a third of the seeds above 100 have them from the start, and a third from an event on.
+//   - A dead target: in some seeds above 100, the receiver of events is down for a while, and its queue fills.
 //
 // Most schedules have four to thirteen events, and a few have 30 or more. Nothing keeps them within the tolerance.
 //
