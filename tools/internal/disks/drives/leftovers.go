@@ -69,7 +69,7 @@ func Leftovers(path string) (some, random bool) {
 	defer dev.Close()
 	start := blockdev.Aligned(ashlar.MiB)
 	if _, err := dev.ReadAt(start, 0); err != nil {
-		return false, false
+		return true, false // what cannot be read may be data
 	}
 	var counts [256]int
 	for _, b := range start[:4*ashlar.KiB] {

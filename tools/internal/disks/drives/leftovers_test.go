@@ -69,6 +69,14 @@ func TestTheOperatorLearnsWhichBlankDeviceLooksEncrypted(t *testing.T) {
 	}
 }
 
+func TestAFailedReadDoesNotCountAsZeros(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "sda")
+	must(t, os.WriteFile(path, make([]byte, ashlar.MiB/2), 0o600)) // the read ends early
+	if some, random := Leftovers(path); !some || random {
+		t.Errorf("some %t, random %t", some, random)
+	}
+}
+
 func noise() []byte {
 	content := make([]byte, ashlar.MiB)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(content) // never fails
