@@ -83,7 +83,8 @@ func (q alertQuorum) Copy() string {
 
 func (q alertQuorum) SetCopy(ctx context.Context, settings string) error {
 	m, sched := q.Map(), q.sched.Load()
-	if settings != "" && !m.HidesNames() {
+	// Unless TLS is required, any caller gets the map.
+	if settings != "" && (!m.HidesNames() || !q.cfg.identity.Required()) {
 		settings = topology.AlertsWithheld
 	}
 	if sched == nil || !m.Formed() || m.Alerts == settings {
