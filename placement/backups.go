@@ -14,7 +14,10 @@ func (s *service) BackedUp(ctx context.Context, req *wire.BackedUpRequest) (*wir
 		sched.past.Lock()
 		defer sched.past.Unlock()
 		b := &sched.past.Backups
-		b.Last, b.MaxAge = time.Now().UTC().Truncate(time.Second), max(time.Duration(req.GetMaxAgeNanos()), 0)
+		b.Last = time.Now().UTC().Truncate(time.Second)
+		if maxAge := time.Duration(req.GetMaxAgeNanos()); maxAge > 0 { // or the previous limit stays
+			b.MaxAge = maxAge
+		}
 		sched.past.changed = true
 		return &wire.BackedUpReply{}, nil
 	})

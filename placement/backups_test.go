@@ -27,6 +27,7 @@ func TestBackupIsRecorded(t *testing.T) {
 	}
 	defer c.Close()
 	eventually(t, "the backup is recorded", func() bool { return c.BackedUp(t.Context(), time.Nanosecond) == nil })
+	eventually(t, "another keeps the limit", func() bool { return c.BackedUp(t.Context(), 0) == nil })
 	eventually(t, "it is too old", func() bool {
 		st, err := c.Status(t.Context())
 		return err == nil && !st.LastBackup.IsZero() && slices.ContainsFunc(st.Codes, func(c health.Code) bool { return c.Code == health.BackupOld })

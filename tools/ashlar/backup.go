@@ -76,10 +76,13 @@ backup continues, unless FILE is "-".` + backupURLHelp,
 	}
 	grace := cmd.Flags().Duration("trash-grace", 0, "trash-grace of the daemons, used only for the printed time (default: the shortest that they report)")
 	keep := cmd.Flags().Int("keep", 0, "write into the directory FILE, and keep this many backups there")
-	maxAge := cmd.Flags().Duration("warn-after", health.BackupMaxAgeDefault, "raise BACKUP_OLD if no other backup follows within this time")
+	maxAge := cmd.Flags().Duration("warn-after", 0, "raise BACKUP_OLD if no other backup follows within this time (default: as for the previous backup, at first 50h)")
 	cmd.PreRunE = func(_ *cobra.Command, args []string) error {
 		if cmd.Flags().Changed("keep") && (*keep < 1 || args[0] == "-") {
 			return exit.Errorf(exit.Usage, "--keep needs a number from 1, and a directory")
+		}
+		if cmd.Flags().Changed("warn-after") && *maxAge <= 0 {
+			*maxAge = health.BackupMaxAgeDefault
 		}
 		return nil
 	}
