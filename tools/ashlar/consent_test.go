@@ -107,9 +107,9 @@ func TestOldConsentFlagsPassTheSameChecks(t *testing.T) {
 		if err != nil || cmd.ParseFlags(args) != nil {
 			t.Fatalf("setup %s is not read: %v", name, err)
 		}
-		for _, startOver := range []bool{true, false} {
-			if err := checkSetupFlags(cmd, false, startOver); (err == nil) != startOver {
-				t.Errorf("setup %s with --start-over=%t: %v", name, startOver, err)
+		for _, with := range []string{"", "--start-over", "--recover"} {
+			if err := checkSetupFlags(cmd, with == "--recover", with == "--start-over"); (err != nil) != (with == "--recover") {
+				t.Errorf("setup %s %s: %v", name, with, err)
 			}
 		}
 	}

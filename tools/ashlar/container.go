@@ -16,7 +16,6 @@ import (
 	"ashlar/placement/health"
 	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/internal/cli/exit"
-	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/container"
 	"ashlar/tools/internal/recovery/local"
 )
@@ -208,9 +207,9 @@ Run this inside a running container; in a cluster, all must run. The command ask
 all containers until it is done. If all metadata shards serve, it first backs up the present state,
 so that you can undo the restore. Otherwise its question warns that there will be no such backup,
 and it continues without --accept-data-loss. Before it asks, it names the newer objects that will no
-longer be listed. If objects of the backup are no longer on the disks, it names those too, and needs
---accept-unreadable-objects. Without FILE, it names the backups on this container's volume. FILE "-"
-is standard input.
+longer be listed. If objects of the backup are no longer on the disks, or cannot be checked, it needs
+--accept-unreadable-objects. Without a terminal, it needs --yes. Without FILE, it names the backups
+on this container's volume. FILE "-" is standard input.
 
 A single container that does not start can run this in place of its default command. It then does
 not back up the present state. If a restore is interrupted, run it again.` + backupURLHelp,
@@ -235,7 +234,8 @@ not back up the present state. If a restore is interrupted, run it again.` + bac
 			defer copied.Close()
 			r.path = fmt.Sprint("/proc/self/fd/", copied.Fd())
 		}
-		steps := container.RestoreSteps{WithoutUndo: *withoutUndo, AcceptMovedData: *moved}
+		steps := container.RestoreSteps{WithoutUndo: *withoutUndo, AcceptMovedData: *moved,
+			AcceptUnreadable: r.acceptUnreadable || *moved, CheckCanConfirm: r.checkCanConfirm}
 		connected := func(ctx context.Context, do func(*connect.Quorum) error) error {
 			q, err := connect.Target{}.Dial(ctx)
 			if err != nil {
@@ -251,7 +251,7 @@ not back up the present state. If a restore is interrupted, run it again.` + bac
 			return exit.ByKind(steps.Preview(cmd.Context()))
 		}
 		steps.Restore = func(ctx context.Context, startDaemons func() error) error {
-			r.acceptUnreadable = r.acceptUnreadable || *moved // only the restored map shows what that flag accepts
+			r.acceptUnreadable = steps.AcceptUnreadable // only the restored map shows what --accept-moved-data accepts
 			return connected(ctx, func(q *connect.Quorum) error { return r.restore(ctx, q, startDaemons) })
 		}
 		steps.Confirm = func(question string) error {
@@ -259,15 +259,16 @@ not back up the present state. If a restore is interrupted, run it again.` + bac
 			if err := say(cmd, "%s\n", question); err != nil || saidYes(cmd) {
 				return err
 			}
-			if !ui.IsTerminal(cmd.InOrStdin()) {
-				return exit.Errorf(exit.Rejected, "nothing was changed. Confirm with --yes")
+			if err := r.checkCanConfirm(); err != nil {
+				return err
 			}
 			return confirm(cmd.Context(), bufio.NewReader(cmd.InOrStdin()), cmd.OutOrStdout(), "Continue?", "nothing was changed")
 		}
 		next := "ashlar status"
 		running, err := thisContainer(cmd).Running()
 		if running != nil {
-			r.wayBack = "Or restore a newer backup, such as the one of the present state"
+			r.wayBack = "Or restore another backup"
+			steps.BackedUp = func(path string) { r.wayBack = "To return to the present state, restore " + path }
 			err = running.Restore(cmd.Context(), r.path, steps)
 		} else if err == nil {
 			next, r.wayBack = "start the container as usual", "To return to the present state, run `ashlar recover` in its place"

@@ -36,7 +36,7 @@ func (r *restoring) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&r.run.KeyringFile, "keyring", "", "the cluster's keyring, which a backup of version 6 needs (default: that of gateway.toml)")
 	cmd.Flags().BoolVar(&r.run.AcceptMissingKeys, "accept-missing-keys", false, "continue although the keyring does not open the journal, so that revoked keys can return")
 	cmd.Flags().BoolVar(&r.dryRun, "dry-run", false, "name all objects that the restore would hide or make unreadable in the running store, and change nothing")
-	cmd.Flags().BoolVar(&r.acceptUnreadable, "accept-unreadable-objects", false, "restore although the disks no longer have the data of some objects in the backup")
+	cmd.Flags().BoolVar(&r.acceptUnreadable, "accept-unreadable-objects", false, "restore although the data of some objects in the backup is gone, or cannot be checked")
 }
 
 func restoreCommand() *cobra.Command {
@@ -50,7 +50,8 @@ empty directories, run this command, and start the daemons while it waits. Hosts
 name and disks by label. A quorum that already has a host is rejected with exit code 3.
 
 Before the restored metadata serves, the command names the newer objects that it hides, and asks.
-If objects of the backup are no longer on the disks, it needs --accept-unreadable-objects.
+Without a terminal, it needs --yes. If objects of the backup are no longer on the disks, or need
+disks that do not respond, it needs --accept-unreadable-objects.
 
 If the restore is interrupted, run it again. Previous metadata directories are kept. Access keys and
 certificates that were revoked since the backup stay revoked.` + backupURLHelp,
@@ -58,6 +59,7 @@ certificates that were revoked since the backup stay revoked.` + backupURLHelp,
 	}
 	r := restoring{wayBack: "To return to the present state, empty the placement quorum again, and run `ashlar recover`"}
 	r.addFlags(cmd)
+	cmd.PreRunE = func(*cobra.Command, []string) error { return r.checkCanConfirm() }
 	return onQuorum(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, args []string) error {
 		r.path = args[0]
 		if r.dryRun {
@@ -72,6 +74,14 @@ certificates that were revoked since the backup stay revoked.` + backupURLHelp,
 		}
 		return err
 	})
+}
+
+// checkCanConfirm comes before the first change, because a restore that stops at its question leaves the store down.
+func (r *restoring) checkCanConfirm() error {
+	if r.dryRun || saidYes(r.cmd) || ui.IsTerminal(r.cmd.InOrStdin()) {
+		return nil
+	}
+	return exit.Errorf(exit.Rejected, "nothing was changed. Confirm with --yes")
 }
 
 func (r *restoring) opener(ctx context.Context, bar *ui.Progress) func() (io.ReadCloser, error) {
@@ -104,6 +114,8 @@ func (r *restoring) preview(ctx context.Context, q *connect.Quorum) error {
 		return say(r.cmd, "The restore would hide no object, and make none unreadable.\n")
 	case !r.dryRun && effect.Unreadable > 0 && !r.acceptUnreadable:
 		return exit.Errorf(exit.Rejected, "nothing was changed. Choose a newer backup, or add --accept-unreadable-objects; --dry-run names all objects")
+	case !r.dryRun && effect.Unverified > 0 && !r.acceptUnreadable:
+		return exit.Errorf(exit.Rejected, "nothing was changed. Bring back the disks that do not respond, or add --accept-unreadable-objects; --dry-run names all objects")
 	}
 	return nil
 }
@@ -116,6 +128,8 @@ func (r *restoring) approve(ctx context.Context, effect recovery.Effect) error {
 	switch {
 	case effect.Unreadable > 0 && !r.acceptUnreadable:
 		return stop("--accept-unreadable-objects")
+	case effect.Unverified > 0 && !r.acceptUnreadable:
+		return stop("all disks responding, or with --accept-unreadable-objects")
 	case effect.Hidden == 0 && !effect.Uncounted, r.confirmed, saidYes(r.cmd):
 		return nil
 	case !ui.IsTerminal(r.cmd.InOrStdin()), confirm(ctx, bufio.NewReader(r.cmd.InOrStdin()), r.cmd.ErrOrStderr(), "Continue?", "") != nil:

@@ -293,6 +293,8 @@ func onDevices(t *testing.T, s store) {
 	restore := s
 	restore.args = []string{"restore", "/data/config/keyring"}
 	restore.run(t).exits(2, "daily backups")
+	restore.args = []string{"restore", "/data/state/before.bak"}
+	restore.run(t).exits(3, "nothing was changed. Confirm with --yes")
 	restore.args = []string{"restore", "--yes", "/data/state/before.bak"}
 	restore.run(t).exits(0, "start the container as usual")
 	c = s.run(t).healthy()

@@ -240,7 +240,9 @@ var errRestoring = denied("a restore has not finished: run `ashlar container res
 
 func (c *container) prepare(ctx context.Context) error {
 	if c.Record != nil {
-		if c.Record.Container.Restoring != nil {
+		if restoring := c.Record.Container.Restoring; restoring != nil && restoring.Declined {
+			return denied("a restore has stopped for lack of consent: run `ashlar container restore` again to finish it, or `ashlar recover` to return to the state before it")
+		} else if restoring != nil {
 			return errRestoring
 		}
 		if c.Record.Container.Recovering {

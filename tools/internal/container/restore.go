@@ -37,6 +37,9 @@ func (o *Container) Restore(ctx context.Context, path string, steps RestoreSteps
 		if info.Map.Cluster != rec.Plan.ID {
 			return denied("%s is a backup of another store", path)
 		}
+		if err := steps.CheckCanConfirm(); err != nil {
+			return err
+		}
 		if rec.Container.Restoring == nil || rec.Container.Restoring.Backup != info.ID {
 			if !steps.AcceptMovedData {
 				if err := c.checkDisksKnown(ctx, info.Map); err != nil {

@@ -100,6 +100,11 @@ func (s survey) begun() bool {
 	return slices.ContainsFunc(s.held, func(c standing) bool { return c.Hold.Begun })
 }
 
+// hasQuorumToLose reports whether a member has a directory from before any unfinished restore.
+func (s survey) hasQuorumToLose() bool {
+	return !s.begun() && !s.importing() && slices.ContainsFunc(s.all, func(c standing) bool { return c.Member })
+}
+
 // canBackUp reports whether the store serves, or would if an interrupted restore had not stopped it.
 func (s survey) canBackUp() bool {
 	if s.led() && s.status.Formed && s.status.Worst.NoMajority == 0 {
@@ -223,10 +228,16 @@ type RestoreSteps struct {
 	Preview func(context.Context) error
 	// Confirm asks the operator before the first change.
 	Confirm func(question string) error
+	// CheckCanConfirm takes its place for a stopped container, where Restore asks.
+	CheckCanConfirm func() error
+	// BackedUp, if set, gets the path of the backup of the present state.
+	BackedUp func(path string)
 	// WithoutUndo skips the backup of the present state.
 	WithoutUndo bool
 	// AcceptMovedData allows a backup from before a change of hosts or disks.
 	AcceptMovedData bool
+	// AcceptUnreadable allows a restore that can be neither previewed nor undone.
+	AcceptUnreadable bool
 	// Restore is `ashlar restore`.
 	Restore func(ctx context.Context, startDaemons func() error) error
 }
@@ -263,15 +274,23 @@ func (r *Running) restore(ctx context.Context, info backup.Info, steps RestoreSt
 	if changes := found.changesSince(info.Map); len(changes) > 0 && !steps.AcceptMovedData {
 		return rejectMovedData(changes)
 	}
-	if steps.Preview != nil && found.led() && found.status.Formed {
+	canPreview := found.led() && found.status.Formed
+	if steps.Preview != nil && canPreview {
 		if err := steps.Preview(ctx); err != nil {
 			return err
 		}
 	}
 	undo := !steps.WithoutUndo && found.canBackUp()
+	if steps.Preview != nil && !found.led() && !undo && found.hasQuorumToLose() && !steps.AcceptUnreadable {
+		return denied("nothing was changed, because the placement quorum has no leader: the backup's objects cannot be checked, " +
+			"and the present state cannot be backed up. Run `ashlar recover`, which loses less, or add --accept-unreadable-objects")
+	}
 	question := fmt.Sprintf("The store goes back to %s, and serves nothing meanwhile. Later objects are no longer listed, and later changes of users and keys are undone, except that revoked keys stay revoked.", info.Created.UTC().Format(time.DateTime+" MST"))
 	if !undo {
 		question += " The present state is not backed up first."
+	}
+	if !undo && !canPreview {
+		question += " The backup's objects can be checked only after the placement quorum is replaced."
 	}
 	if err := steps.Confirm(question); err != nil {
 		return err
@@ -279,7 +298,7 @@ func (r *Running) restore(ctx context.Context, info backup.Info, steps RestoreSt
 	o := instruction{Restore: ashlar.NewID(), Peers: peers, Disks: found.disksInUse(), Undo: undo}
 	if undo {
 		defer r.renewPause(ctx, peers)()
-		if err := r.backUpPaused(ctx, all, o); err != nil {
+		if err := r.backUpPaused(ctx, all, o, steps.BackedUp); err != nil {
 			return err
 		}
 	}
@@ -312,7 +331,7 @@ func (r *Running) stop(ctx context.Context, all []standing, o instruction, obeye
 
 // backUpPaused writes the backup that undoes a restore. The gateways stop first, because neither the
 // journal nor a recovery returns a write that it lacks.
-func (r *Running) backUpPaused(ctx context.Context, all []standing, o instruction) error {
+func (r *Running) backUpPaused(ctx context.Context, all []standing, o instruction, backedUp func(path string)) error {
 	r.Say("Stopping S3, and backing up the present state.")
 	o.Do = instructionPause
 	if err := r.stop(ctx, all, o, func(c standing) bool { return c.Hold != nil && c.Hold.Restore == o.Restore }); err != nil {
@@ -327,6 +346,9 @@ func (r *Running) backUpPaused(ctx context.Context, all []standing, o instructio
 		before := r.StatePath("before-restore-" + time.Now().UTC().Format("20060102-150405") + ".bak")
 		if err = r.command(ctx, "backup", "create", before); err == nil {
 			r.Say("To undo the restore, restore %s.", before)
+			if backedUp != nil {
+				backedUp(before)
+			}
 			return nil
 		}
 	}

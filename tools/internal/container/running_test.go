@@ -267,6 +267,30 @@ func TestRestoreThatCannotBeUndoneChangesNothing(t *testing.T) {
 	})
 }
 
+func TestRestoreWithoutPreviewAndUndoNeedsConsentFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newModel(t, 1, "a", "b", "c")
+		w.locked(func() {
+			for _, n := range w.nodes[1:] {
+				w.newVolume(n, w.info.Map.Cluster)
+				w.start(n)
+			}
+		})
+		time.Sleep(time.Minute)
+		steps := RestoreSteps{
+			Preview:  func(context.Context) error { return errors.New("a preview needs a leader") },
+			BackedUp: func(path string) { t.Errorf("%s cannot exist", path) },
+		}
+		if err := w.command(never).restore(w.info, steps); !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "--accept-unreadable-objects") {
+			t.Errorf("without consent: %v", err)
+		}
+		w.checkUntouched()
+		steps.AcceptUnreadable = true
+		check(t, w.command(never).restore(w.info, steps))
+		w.checkServes()
+	})
+}
+
 func TestRestoreFromBeforeAChangeOfHosts(t *testing.T) {
 	replaced, rebalanced := modelMap("a", "b", "c", "d"), modelMap("a", "b", "c", "d")
 	replaced.Disks[1].ID = ashlar.DiskID{9}

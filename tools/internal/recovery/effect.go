@@ -211,7 +211,7 @@ func (c *comparison) lookUpStripes(ctx context.Context) {
 			c.name(&c.Unreadable, "unreadable", c.lastLost)
 		case c.owners[i] != c.lastUnsure:
 			c.lastUnsure = c.owners[i]
-			c.Unverified++
+			c.name(&c.Unverified, "unverified", c.lastUnsure)
 		}
 	}
 	c.stripes, c.owners = c.stripes[:0], c.owners[:0]
