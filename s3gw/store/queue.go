@@ -57,6 +57,10 @@ func (s *Store) rulesOfEvents(ctx context.Context, name string, id ashlar.Bucket
 // catalog.CacheFor. Errors: ErrNoSuchBucket.
 func (s *Store) SetNotification(ctx context.Context, name string, c *notify.Config, test bool) error {
 	s = s.forContext(ctx)
+	// A full store must let rules be removed, because a full queue rejects the deletions that make space.
+	if b, err := s.catalog.LookupFresh(ctx, name); err == nil && countRules(c) < countRules(b.Notification) {
+		s = s.With(CallOptions{Removal: true})
+	}
 	var told []string
 	err := s.catalog.ChangeAnd(ctx, name, func(_ *catalog.Bucket, rec *row.Bucket, txn *meta.Txn) (err error) {
 		rec.Notification, told = rowconv.RowNotification(c), nil
@@ -69,6 +73,13 @@ func (s *Store) SetNotification(ctx context.Context, name string, c *notify.Conf
 		s.queues.Wake(metadb.DirectoryShard, told)
 	}
 	return fail("set notification", name, err)
+}
+
+func countRules(c *notify.Config) int {
+	if c == nil {
+		return 0
+	}
+	return len(c.Rules)
 }
 
 // tellTest queues a test for each target, in the transaction that sets the configuration. A full

@@ -132,6 +132,47 @@ func TestRemovingTheRuleFreesTheQueue(t *testing.T) {
 	}
 }
 
+func TestFullQueueCanBeFreedInAFullStore(t *testing.T) {
+	hears := notify.Rule{ID: "all", ARN: notify.ARN("ear", "webhook"), Events: AllEvents}
+	other := notify.Rule{ID: "other", ARN: notify.ARN("other", "webhook"), Events: []string{"s3:ObjectRestore:*"}}
+	removeRules := func(left *notify.Config) func(*testing.T, *Rig) {
+		return func(t *testing.T, r *Rig) {
+			Want(t, r.SetNotification(r.Ctx, "b", left, false), nil)
+			watch(t, r, 0, "ear")
+			watch(t, r, notifyqueue.DiscardAfter, "ear")
+		}
+	}
+	for name, free := range map[string]func(*testing.T, *Rig){
+		"all rules go":  removeRules(nil),
+		"its rule goes": removeRules(&notify.Config{Rules: []notify.Rule{other}}),
+		"the target is back": func(t *testing.T, r *Rig) {
+			_, _, err := Pour(r.Ctx, r.Store, &Ear{})
+			Want(t, err, nil)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := NewRig(t)
+			r.Tells(t, "b", hears, other)
+			fill(t, r, "b", 20)
+			r.Meta.OnCommit(func(ctx context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
+				if !meta.Removal(ctx) && len(txn.Deletes) == 0 {
+					return ashlar.E("test", "", ashlar.Full, nil)
+				}
+				return next()
+			})
+			if err := r.SetNotification(r.Ctx, "b", &notify.Config{Rules: []notify.Rule{other, hears}}, false); !ashlar.Is(err, ashlar.Full) {
+				t.Errorf("a change that removes no rule: %v", err)
+			}
+			free(t, r)
+			if list, err := r.Queues(r.Ctx); err != nil || list[0].Pending != 0 {
+				t.Errorf("the queues are %+v: %v", list, err)
+			}
+			r.Clock.Advance(notifyqueue.LookEvery)
+			Want(t, Unput(r.Ctx, r.Store, "b", Numbered(0), store.Conditions{}), nil)
+		})
+	}
+}
+
 func TestTargetThatKeepsUpGetsTheEventsOfARemovedRule(t *testing.T) {
 	r := NewRig(t)
 	r.Tells(t, "b")

@@ -10,6 +10,10 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
+// freesSpace gets a lease from a full store too. Otherwise a full queue would stay full, and reject the
+// deletions that make space.
+var freesSpace = meta.Options{Removal: true}
+
 // dequeue takes rows off a queue, and counts those that are lost.
 func (qs *Queues) dequeue(ctx context.Context, shard ashlar.ShardID, target string, done, lost []meta.Row) error {
 	if len(done)+len(lost) == 0 {

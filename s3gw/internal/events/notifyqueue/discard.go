@@ -102,7 +102,7 @@ func (qs *Queues) wanted(ctx context.Context, at queuePart, bucket string, decla
 // discard deletes events of a bucket, and counts them as lost. It asks wanted after it has read each page, so it
 // spares the events of a rule that is set again meanwhile.
 func (qs *Queues) discard(ctx context.Context, t *job.Turn, at queuePart, wanted func() (bool, error)) error {
-	if mine, err := t.Hold(ctx); !mine {
+	if mine, err := t.HoldWith(ctx, freesSpace); !mine {
 		return err
 	}
 	events := 0

@@ -68,7 +68,7 @@ func (q *sender) page(ctx context.Context, t *job.Turn, st *shardState) (next []
 	}
 	holding, stop := context.WithTimeout(ctx, commitTimeout)
 	defer stop()
-	if mine, err := t.Hold(holding); !mine {
+	if mine, err := t.HoldWith(holding, freesSpace); !mine {
 		st.others = q.Now().Add(othersFor)
 		return nil, nil, err
 	}

@@ -24,8 +24,10 @@ func (ch *Change) Notify(ctx context.Context, name string, m *row.Object) error 
 		return nil
 	}
 	target := rule.Target()
-	if err := ch.s.Queues.Admit(ctx, ch.Partition.Shard, target, ch.Partition.Bucket); err != nil {
-		return err
+	if !ch.Recovering {
+		if err := ch.s.Queues.Admit(ctx, ch.Partition.Shard, target, ch.Partition.Bucket); err != nil {
+			return err
+		}
 	}
 	e := &row.Event{
 		Format: row.Format, Name: name, AtNs: ch.At.UnixNano(), Rule: rule.ID, Bucket: ch.BucketName, Owner: ch.owner,

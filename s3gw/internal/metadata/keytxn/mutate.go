@@ -32,6 +32,7 @@ type Change struct {
 	Bypass       bool           // a retention in governance mode does not hold
 	Rules        catalog.Rules  // the lifecycle that the transaction is planned with
 	Bounded      bool           // a quota holds it
+	Recovering   bool           // it repairs a loss, so a full queue takes its event too
 	Visited      bool           // next says when the key must be looked at
 	Next         Soonest
 	notification *notify.Config // the bucket's notifications

@@ -187,5 +187,6 @@ func (r *Reverter) putEarlier(ctx context.Context, ch *keytxn.Change, u *Unreada
 	if !m.NullVersion || !current.NullVersion {
 		u.Reason = errCovered.Error()
 	}
+	ch.Recovering = true
 	return ch.Notify(ctx, notify.Copy, m)
 }

@@ -12,6 +12,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
+	"ashlar/s3gw/internal/events/notifyqueue"
 	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/internal/standby/writegate"
 	. "ashlar/s3gw/internal/storetest"
@@ -243,5 +244,18 @@ func TestRevertSparesWhatMayExistElsewhere(t *testing.T) {
 		if len(plan) != 1 || plan[0].Kept != nil || !strings.Contains(plan[0].Reason, reason) {
 			t.Errorf("want the reason %q: %+v", reason, plan)
 		}
+	}
+}
+
+func TestRevertPassesAFullEventQueue(t *testing.T) {
+	r := &revertRig{ClassRig: NewClassRig(t), t: t}
+	r.Tells(t, "b")
+	earlier := r.putEarlier("compressed")
+	r.lose(false, func() { r.Put(t, "b", "k", "newest") })
+	r.Events().SetMax(1)
+	r.Clock.Advance(notifyqueue.LookEvery)
+	Want(t, Unput(r.Ctx, r.Store, "b", "k", store.Conditions{}), store.ErrQueueFull)
+	if plan := r.revert(func() {}); r.state() != earlier {
+		t.Errorf("the key is %.40q: %+v", r.state(), plan[0])
 	}
 }

@@ -25,7 +25,7 @@ import (
 )
 
 // passing matches the lines of a status that go away by themselves.
-const passing = `repairing|Moving|Rebuilding|LAGGING|HOST_SLOW|LINK_DOWN`
+const passing = `repairing|Moving|Rebuilding|LAGGING|HOST_SLOW|LINK_DOWN|EVENTS_BEHIND`
 
 // independent are the pages whose blocks need only the healthy cluster with the bucket photos,
 // and change nothing that another page shows.
