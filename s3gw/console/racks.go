@@ -114,7 +114,7 @@ func (p *racks) add(h health.Host) {
 		shown := disk{d}
 		p.Disks++
 		switch s := d.Severity(); {
-		case s == "", s == health.Notice:
+		case s == "", s == health.Notice && d.Code != health.DiskReplace: // that one is dead, or out of use
 			p.Well++
 		case h.State == "up":
 			p.Unwell = append(p.Unwell, part{d.Name, shown.Word(), true})

@@ -28,7 +28,7 @@ func TestRacksShowWhatIsBad(t *testing.T) {
 	f.hosts[1].Refused = []string{"/dev/sdz: it is read-only"}
 	page := f.page("/racks")
 	for _, want := range []string{
-		"2 of 5 disks are healthy. Unhealthy:", `<a href="/disk?name=a1%2fd02">a1/d02</a>: failed`, `>a1/d03</a>: smart`, `>host b1</a>: down`,
+		"1 of 5 disks are healthy. Unhealthy:", `>a1/d04</a>: replace`, `<a href="/disk?name=a1%2fd02">a1/d02</a>: failed`, `>a1/d03</a>: smart`, `>host b1</a>: down`,
 		`<a class="" href="/disk?name=a1%2fd01"><b>d01</b>  <span>25 % full</span>`,
 		`<a class="away" href="/disk?name=a1%2fd02"><b>d02</b> <strong>failed</strong>`, `class="warning"`, `class="notice"`, `<strong>host down</strong> <span>usage unknown</span>`,
 		"<h2>Zone a</h2>", "<h2>Zone b</h2>", "<small>rack r1</small>",
