@@ -13,6 +13,7 @@ import (
 	"ashlar/placement/client"
 	placehealth "ashlar/placement/health"
 	"ashlar/placement/topology"
+	"ashlar/segment"
 )
 
 // report says how every disk is.
@@ -86,8 +87,8 @@ func (s *slot) report() (r client.Disk, known bool) {
 		usage := s.wal.Usage()
 		s.last = client.Disk{
 			ID: s.id, CapacityBytes: steadyCapacity(s.last.CapacityBytes, usage), UsedBytes: uint64(usage.Used),
-			FreeSegments: uint32(usage.SegmentsFree), Pieces: uint64(usage.Records),
-			Room:  placehealth.DiskRoom{Segments: uint32(usage.SegmentsWritable), SegmentBytes: uint64(usage.SegmentRoom)},
+			FreeSegments: uint32(usage.SegmentsFree), Pieces: uint64(usage.Records), Content: contentOf(s.wal),
+			Room:  placehealth.DiskRoom{Segments: uint32(usage.SegmentsWritable), SegmentBytes: uint64(usage.SegmentRoom), OpenBytes: uint64(usage.OpenRoom)},
 			Smart: s.smart, Latency: s.latency.mean, Sequence: s.wal.Sequence(),
 		}
 	}
@@ -114,6 +115,15 @@ func (s *slot) report() (r client.Disk, known bool) {
 		r.Sequence, s.setBackFrom = max(s.setBackFrom, r.Sequence), 0
 	}
 	return r, r.ID != ashlar.DiskID{}
+}
+
+func contentOf(wal *segment.Log) (content []placehealth.Held) {
+	for _, h := range wal.Content() {
+		content = append(content, placehealth.Held{
+			Table: h.Table, Code: h.Code, Journal: h.Journal, Pieces: uint64(h.Pieces), RecordBytes: uint64(h.RecordBytes), StripeBytes: uint64(h.StripeBytes),
+		})
+	}
+	return content
 }
 
 // outageLocked says why a disk is out of service. The state is Healthy if it is in service.

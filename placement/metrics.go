@@ -55,6 +55,8 @@ var (
 	classStoredDesc   = metrics.Gauge("ashlar_class_stored_bytes", "User bytes of a storage class by erasure code, as of the last complete data check.", "class", "code")
 	classUsableDesc   = metrics.Gauge("ashlar_class_usable_bytes", "Usable capacity of the disks of a storage class, in user bytes.", "class")
 	classWritableDesc = metrics.Gauge("ashlar_class_writable_bytes", "User bytes that can be written before a storage class is full.", "class")
+	classFullDesc     = metrics.Gauge("ashlar_class_used_ratio", "How full a storage class is, from 0 to 1. If its small objects have disks of their own, the fuller part counts.", "class")
+	classRawDesc      = metrics.Gauge("ashlar_class_raw_bytes", "Raw bytes of the disks of a storage class, by state: `total`, `used`, or `writable` with full redundancy.", "class", "state")
 	classSurvivesDesc = metrics.Gauge("ashlar_class_survives", "How many more disks, hosts or zones can be lost with a storage class readable; -1 if something is not readable now.", "class", "domain")
 	classDisksDesc    = metrics.Gauge("ashlar_class_survives_disks", "What ashlar_survives_disks is for one storage class.", "class")
 	classIntactDesc   = metrics.Gauge("ashlar_class_survives_disks_whole", "What ashlar_class_survives_disks is when nothing is missing.", "class")
@@ -70,7 +72,7 @@ func (collector) Describe(ch chan<- *prometheus.Desc) {
 	metrics.Describe(ch, leadsDesc, hasLeaderDesc, epochDesc, storeDesc, storeMaxDesc, statusDesc, healthDesc, survivesDesc, intactDesc,
 		hostsDesc, zonesDesc, groupsDesc, unreadableDesc, repairDesc, shardsDesc, hostDesc, diskDesc, conditionDesc, failingDesc, faultsDesc, movesDesc, movesRateDesc,
 		storedDesc, usableDesc, writableDesc, againDesc, scrubDesc, classStoredDesc, classUsableDesc, classWritableDesc, classSurvivesDesc,
-		classDisksDesc, classIntactDesc)
+		classFullDesc, classRawDesc, classDisksDesc, classIntactDesc)
 }
 
 // Collect implements prometheus.Collector.
@@ -166,7 +168,15 @@ func collectClass(ch chan<- prometheus.Metric, c health.ClassStatus) {
 	classUsableDesc.Send(ch, float64(c.UsableBytes), c.Name)
 	if c.Room != nil {
 		classWritableDesc.Send(ch, float64(c.Room.WritableBytes), c.Name)
+		classRawDesc.Send(ch, float64(c.Room.RawBytes), c.Name, "writable")
+		percent := c.Room.UsedPercent
+		if c.SmallRoom != nil {
+			percent = max(percent, c.SmallRoom.UsedPercent)
+		}
+		classFullDesc.Send(ch, float64(percent)/100, c.Name)
 	}
+	classRawDesc.Send(ch, float64(c.Capacity.RawBytes), c.Name, "total")
+	classRawDesc.Send(ch, float64(c.Capacity.UsedBytes), c.Name, "used")
 	classSurvivesDesc.Send(ch, float64(c.Reads.Disks), c.Name, "disk")
 	classSurvivesDesc.Send(ch, float64(c.Reads.Hosts), c.Name, "host")
 	classSurvivesDesc.Send(ch, float64(c.Reads.Zones), c.Name, "zone")

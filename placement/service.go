@@ -323,8 +323,8 @@ func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 		}
 		hb.Disks = append(hb.Disks, state.Disk{
 			ID: ashlar.DiskID(id), Name: d.GetName(), Failed: d.GetFailed(), Reason: d.GetReason(), Indexing: d.GetIndexing(), FaultStamps: d.GetFaultStamps(),
-			Bytes: d.GetCapacity(), Used: d.GetUsed(), Pieces: d.GetPieces(), Sequence: d.GetSequence(), Lost: d.GetLostRecords(),
-			Room: health.DiskRoom{Segments: d.GetWritableSegments(), SegmentBytes: d.GetSegmentRoom()}, Scrub: wire.ToScrub(d.GetScrub()), Smart: wire.ToSmart(d.GetSmart()),
+			Bytes: d.GetCapacity(), Used: d.GetUsed(), Pieces: d.GetPieces(), Content: wire.ToContent(d.GetContent()), Sequence: d.GetSequence(), Lost: d.GetLostRecords(),
+			Room: health.DiskRoom{Segments: d.GetWritableSegments(), SegmentBytes: d.GetSegmentRoom(), OpenBytes: d.GetOpenRoom()}, Scrub: wire.ToScrub(d.GetScrub()), Smart: wire.ToSmart(d.GetSmart()),
 			Drive: health.Drive{Serial: d.GetDriveSerial(), Slot: d.GetDriveSlot(), Path: d.GetDrivePath(), Medium: topology.Medium(d.GetMedium()),
 				SharesStateVolume: d.GetSharesStateVolume(), Below: topology.Drives(d.GetDrives())},
 			Latency:   health.DiskLatency{Read: time.Duration(d.GetReadLatencyNanos()), Write: time.Duration(d.GetWriteLatencyNanos()), Flush: time.Duration(d.GetFlushLatencyNanos())},

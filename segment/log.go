@@ -155,6 +155,7 @@ type Log struct {
 	generation atomic.Uint64 // last one given out
 	live, gone atomic.Int64  // bytes of current pieces; bytes of tombstones
 	pieces     atomic.Int64
+	content    content
 	stats      counters
 
 	queue   *sched.Queue // of reads and, on a rotating disk, of batches
@@ -333,6 +334,8 @@ func (l *Log) Usage() Usage {
 			u.Capacity = max(u.Capacity-u.SegmentRoom, u.SegmentRoom)
 		case s.is(segSealed) && s.broken.Load() == nil || s.is(segFreeing):
 			u.Dead += l.segBytes - l.overhead() - s.live.Load()
+		case s.is(segOpen):
+			u.OpenRoom += max(0, u.SegmentRoom-int64(s.end.Load()))
 		}
 	}
 	if l.opt.Space != nil {
@@ -353,6 +356,7 @@ func (l *Log) account(r *row, sign int64) { l.accountAll([]change{{*r, sign}}) }
 // accountAll is account for many, most of which lie in one segment: writers share the
 // counters, and changing one costs as much as finding out by what.
 func (l *Log) accountAll(changes []change) {
+	l.content.account(changes)
 	var live, gone, pieces int64
 	for len(changes) > 0 {
 		segment := changes[0].row.segment

@@ -414,6 +414,7 @@ func (r *recovery) sweep() error {
 	l.live.Store(0)
 	l.gone.Store(0)
 	l.pieces.Store(0)
+	l.content.reset()
 	l.lost = nil
 	b := l.index.db.NewBatch()
 	defer b.Close()

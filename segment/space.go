@@ -119,6 +119,7 @@ func (l *Log) limitUsage(u *Usage) {
 	free := max(0, l.space.pieces.Load())
 	u.Capacity = min(u.Capacity, max(l.writtenBytes()+free, u.SegmentRoom))
 	u.SegmentsWritable = min(u.SegmentsWritable, int(max(free/l.segBytes, min(free, 1))))
+	u.OpenRoom = min(u.OpenRoom, max(0, free-int64(u.SegmentsWritable)*l.segBytes))
 }
 
 // shrink moves the segment, open or sealed, that gives most space back for what it copies. Its

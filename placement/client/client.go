@@ -331,8 +331,8 @@ func (c *Client) status(ctx context.Context, req *wire.StatusRequest) (health.St
 	return st, err
 }
 
-// Capacity returns how many bytes of user data the cluster holds and can hold, in
-// the large code. Unavailable while it is not formed.
+// Capacity returns how many bytes of user data the cluster holds and can hold, of
+// such content. Unavailable while it is not formed.
 func (c *Client) Capacity(ctx context.Context) (used, total uint64, err error) {
 	st, err := c.RecentStatus(ctx)
 	if err == nil && st.Capacity.UsableBytes == 0 {

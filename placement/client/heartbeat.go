@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"time"
 
@@ -43,6 +44,7 @@ type Disk struct {
 	// CapacityBytes for records, and those in use.
 	CapacityBytes, UsedBytes                uint64
 	Pieces                                  uint64
+	Content                                 []health.Held
 	FreeSegments                            uint32
 	Room                                    health.DiskRoom
 	ReadErrors, WriteErrors, CorruptRecords uint64
@@ -283,7 +285,7 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 	req.OutdatedReplicas = wire.Numbers[uint64](r.Outdated)
 	req.Full = full || slices.ContainsFunc(r.Disks, func(d Disk) bool { _, known := b.sent[d.ID]; return !known })
 	for _, d := range r.Disks {
-		if req.Full || b.sent[d.ID] != d {
+		if req.Full || !reflect.DeepEqual(b.sent[d.ID], d) {
 			req.Disks = append(req.Disks, report(d))
 		}
 	}
@@ -293,6 +295,7 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 func report(d Disk) *wire.DiskReport {
 	w := &wire.DiskReport{
 		Id: d.ID[:], Name: d.Name, Failed: d.Failed, Reason: d.Reason, Capacity: d.CapacityBytes, Used: d.UsedBytes, Pieces: d.Pieces,
+		Content: wire.FromContent(d.Content), OpenRoom: d.Room.OpenBytes,
 		FreeSegments: d.FreeSegments, WritableSegments: d.Room.Segments, SegmentRoom: d.Room.SegmentBytes, ReadErrors: d.ReadErrors, WriteErrors: d.WriteErrors, CorruptRecords: d.CorruptRecords,
 		Sequence: d.Sequence, LostRecords: d.LostRecords, Indexing: d.Indexing,
 		ReadLatencyNanos: int64(d.Latency.Read), WriteLatencyNanos: int64(d.Latency.Write), FlushLatencyNanos: int64(d.Latency.Flush),

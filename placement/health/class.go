@@ -33,6 +33,9 @@ type ClassStatus struct {
 	UsableBytes uint64 `json:"usable_bytes"`
 	Room        *Room  `json:"room,omitempty"`
 	SmallRoom   *Room  `json:"small_room,omitempty"`
+	// Capacity and SmallCapacity are those of the same disks, with what other classes have on them.
+	Capacity      Capacity  `json:"capacity"`
+	SmallCapacity *Capacity `json:"small_capacity,omitempty"`
 	// Codes are all that its stripes may have.
 	Codes []ClassCode `json:"codes"`
 	// Counted is when the data check began that has counted them; zero if none has.
@@ -76,10 +79,9 @@ func (d DiskRoom) PieceBytes() uint64 {
 	return (d.SegmentBytes - min(d.SegmentBytes, recordHead)) / (recordSums + 1) * recordSums
 }
 
-// judgeClasses fills in Classes from what each table survives, and what its pieces alone do. Status.Room is the
-// free space of STANDARD so far. It is replaced by that of another table if that is full or nearly full, and fuller.
-func (st *Status) judgeClasses(m *topology.Map, f Facts, reads, pieces []Survival) {
-	standard := st.Room
+// judgeClasses fills in Classes from what each table survives, and what its pieces alone do. Status.Room becomes the
+// free space of STANDARD, or that of another table if that is full or nearly full, and fuller.
+func (st *Status) judgeClasses(m *topology.Map, f Facts, positions *seats, reads, pieces []Survival) {
 	for _, class := range m.Classes() {
 		c := ClassStatus{Class: class, Reads: reads[class.Table].Worst(reads[class.SmallTable]), Counted: f.Check.Counted}
 		c.PiecesSurviveDisks = min(pieces[class.Table].Disks, pieces[class.SmallTable].Disks)
@@ -88,16 +90,14 @@ func (st *Status) judgeClasses(m *topology.Map, f Facts, reads, pieces []Surviva
 			c.PiecesSurviveDisks = min(c.PiecesSurviveDisks, f.RepairSurvives.Disks)
 		}
 		for _, t := range slices.Compact([]uint8{class.Table, class.SmallTable}) {
-			usable, space := st.Capacity.UsableBytes, standard
-			if t > 0 {
-				r := newRooms(m.View(int(t)), f)
-				usable = r.usable()
-				space = r.room(usable)
+			disks, space := tableCapacity(m, f, positions, int(t))
+			if t == 0 {
+				st.Capacity.StoredBytes, st.Capacity.UsableBytes, st.Room = disks.StoredBytes, disks.UsableBytes, space
 			}
 			if t == class.Table {
-				c.UsableBytes, c.Room = usable, space
+				c.UsableBytes, c.Capacity, c.Room = disks.UsableBytes, disks, space
 			} else {
-				c.SmallRoom = space
+				c.SmallCapacity, c.SmallRoom = &disks, space
 			}
 			if space != nil && m.TableCount() > 1 {
 				space.Class = class.Name
@@ -136,6 +136,11 @@ func (st *Status) alarmingCapacities() (alarming []*Room) {
 		}
 	}
 	return alarming
+}
+
+// brief is the free space and the fill, for the line of a class.
+func (r *Room) brief() string {
+	return fmt.Sprintf("%s free%s, %d %% full", Size(r.IntactBytes()), r.inRawBytes(), r.UsedPercent)
 }
 
 // fullest returns the free space of the table that needs action first.
@@ -192,7 +197,10 @@ func (st Status) classLines() (lines []Line) {
 			text = c.Name + ": some objects cannot be read"
 		}
 		if c.Room != nil {
-			text += "; " + Size(c.Room.IntactBytes()) + " free"
+			text += "; " + c.Room.brief()
+		}
+		if c.SmallRoom != nil {
+			text += "; for small objects " + c.SmallRoom.brief()
 		}
 		if former != "" {
 			text += "; older stripes may have " + former

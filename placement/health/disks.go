@@ -94,6 +94,8 @@ func (r *raiser) unused() {
 	} else if classless > 0 {
 		r.add(DiskUnused, "", "ashlar class create, or ashlar disk medium", "No storage class uses the medium of %s.", plural(classless, "disk"))
 		r.note()
+	} else if len(namesakes) == 0 {
+		r.underused()
 	}
 }
 

@@ -19,6 +19,9 @@ const endSeconds = 1
 func (t *seats) unlisted(m *topology.Map, f Facts) Work {
 	bytes := t.perPosition(m, func(n topology.DiskNum) uint64 { return f.Disks[n].UsedBytes })
 	pieces := t.perPosition(m, func(n topology.DiskNum) uint64 { return f.Disks[n].Pieces })
+	if m.TableCount() > 1 && f.reportsContent() { // the positions of a new table are empty
+		bytes, pieces = NewPositionSizes(m, f).filling()
+	}
 	if bytes == 0 {
 		return Work{}
 	}

@@ -145,6 +145,8 @@ type Worst struct {
 	Edge       int `json:"groups_at_the_edge"`
 	Unreadable int `json:"groups_unreadable"`
 	Unwritable int `json:"groups_unwritable"`
+	// Split groups can be read only because each stripe needs either the previous disks of a move, or its new ones.
+	Split int `json:"groups_split_by_moves,omitempty"`
 	// Shards without a majority, and those that cannot lose one more replica.
 	NoMajority int `json:"shards_without_majority"`
 	ShardsEdge int `json:"shards_at_the_edge"`
@@ -160,9 +162,8 @@ type Survival struct {
 	Zones int `json:"zones"`
 }
 
-// Capacity is in bytes. Stored and Usable are user bytes: Stored is estimated from the bytes in use
-// on the disks and the last data check, Usable is what fits in the large code until the first disk
-// of the group table is full.
+// Capacity is in bytes. Stored and Usable are user bytes: Stored is what the pieces on the disks
+// amount to. Usable adds what more of the same content fits until the first disk of the group table is full.
 type Capacity struct {
 	StoredBytes uint64 `json:"stored_bytes"`
 	UsableBytes uint64 `json:"usable_bytes"`
@@ -301,6 +302,7 @@ type DiskFacts struct {
 	Drive     Drive
 	UsedBytes uint64
 	Pieces    uint64 // 0 from versions 1 to 5
+	Content   []Held // none from versions 1 to 6
 	Room      DiskRoom
 	Reason    string // why it failed
 	Scrub     DiskScrub

@@ -155,9 +155,9 @@ func TestTrendIsPrinted(t *testing.T) {
 	}
 	for i, want := range map[int]string{
 		0:              "Full in about 100 days at the rate of the last 30 days, 5 B a day.",
-		1:              "TIME (UTC)           STORED  USABLE  FULL",
-		2:              "2026-06-09 12:00:00  500 B   1000 B  50 %",
-		len(lines) - 1: "2026-03-01 12:00:00  0 B     1000 B  0 %",
+		1:              "TIME (UTC)           STORED  USABLE  FULL  RAW USED",
+		2:              "2026-06-09 12:00:00  500 B   1000 B  50 %  -",
+		len(lines) - 1: "2026-03-01 12:00:00  0 B     1000 B  0 %   0 B",
 	} {
 		if lines[i] != want {
 			t.Errorf("line %d is %q, want %q", i, lines[i], want)

@@ -26,7 +26,7 @@ func (walked *WalkedMap) status(f Facts, linesMax int) Status {
 	st.Gateways, st.LastBackup = gateways(f.Services), f.Backups.Last
 	st.Standby, st.StateFreeBytes = f.site().Standby, stateFreeBytes(f.Hosts)
 	t := newSeats(m)
-	st.Capacity, st.Room = capacity(m, f, t)
+	st.Capacity = capacity(m, f, t)
 	for _, member := range f.Members {
 		st.Placement.Voting += one(member.Voting && !member.tooOld(m))
 	}
@@ -48,7 +48,7 @@ func (walked *WalkedMap) status(f Facts, linesMax int) Status {
 		c.countStateVolumes(m, f)
 		shared = c.countMachines(m, f)
 		st.Reads, st.Writes, st.Worst, st.GroupsByLosses = c.reads, c.writes, c.worst, c.byLosses
-		st.judgeClasses(m, f, c.tables, pieces)
+		st.judgeClasses(m, f, t, c.tables, pieces)
 		st.Moves = t.progress(m, f)
 		st.ShardsUnconfirmed = unconfirmedShards(m, f)
 		whole := !c.unhealed && st.ShardsUnconfirmed == 0 && !slices.ContainsFunc(m.Hosts, func(h topology.Host) bool { return t.missed(m, h) })
@@ -123,8 +123,8 @@ func countTree(m *topology.Map, f Facts, t *seats, st *Status) {
 }
 
 // capacity adds up what the disks say, but for those that are gone and whose pieces are
-// elsewhere. The room is nil if it is not known.
-func capacity(m *topology.Map, f Facts, t *seats) (Capacity, *Room) {
+// elsewhere. In a formed map, judgeClasses adds the user bytes.
+func capacity(m *topology.Map, f Facts, t *seats) Capacity {
 	var c Capacity
 	for i, d := range m.Disks {
 		if m.Formed() && t.has[i] == 0 && !m.Live(topology.DiskNum(i)) {
@@ -134,28 +134,9 @@ func capacity(m *topology.Map, f Facts, t *seats) (Capacity, *Room) {
 		c.UsedBytes += f.Disks[topology.DiskNum(i)].UsedBytes
 		c.Pieces += f.Disks[topology.DiskNum(i)].Pieces
 	}
-	large := m.Settings.Large
-	if large.K == 0 {
-		return c, nil
-	}
-	c.StoredBytes = storedBytes(m, c.UsedBytes, f.Stored)
-	if !m.Formed() {
+	if large := m.Settings.Large; large.K > 0 && !m.Formed() {
+		c.StoredBytes = storedBytes(m, 0, c.UsedBytes, f.Stored)
 		c.UsableBytes = c.RawBytes / uint64(large.Pieces()) * uint64(large.K)
-		return c, nil
 	}
-	r := newRooms(m.View(0), f)
-	if len(m.Tables) > 0 { // other disks hold other classes
-		used := uint64(0)
-		for n, slots := range r.slots {
-			used += uint64(one(slots > 0)) * f.Disks[topology.DiskNum(n)].UsedBytes
-		}
-		c.StoredBytes = storedBytes(m, used, f.Stored)
-	}
-	c.UsableBytes = r.usable()
-	room := r.room(c.UsableBytes)
-	if room != nil {
-		// Short objects lie closer than whole stripes.
-		c.UsableBytes = max(c.UsableBytes, c.StoredBytes+room.IntactBytes())
-	}
-	return c, room
+	return c
 }

@@ -68,7 +68,7 @@ func (st Status) Lines() (lines []Line) {
 		line("New writes", "%s", st.goOn())
 	}
 	c := st.Capacity
-	line("Capacity", "%s stored of %s usable (%s raw, %s)", Size(c.StoredBytes), Size(c.UsableBytes), Size(c.RawBytes), st.Code)
+	line("Capacity", "%s stored of %s usable (%s of %s raw, %s)", Size(c.StoredBytes), Size(c.UsableBytes), Size(c.UsedBytes), Size(c.RawBytes), st.Code)
 	switch full := st.fullStateVolumes(); {
 	case st.Room == nil:
 	case len(full) > 0 && len(full) >= st.Hosts.Up: // the disks' figure would contradict "New writes"

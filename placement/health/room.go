@@ -27,6 +27,8 @@ type DiskRoom struct {
 	// Segments are free and may be taken by pieces; SegmentBytes of records fit each.
 	Segments     uint32
 	SegmentBytes uint64
+	// OpenBytes are left in the segments that are being written.
+	OpenBytes uint64
 }
 
 // full reports whether the disk has no segment left that pieces may take.
@@ -35,8 +37,8 @@ func (d DiskRoom) full() bool { return d.SegmentBytes > 0 && d.Segments == 0 }
 // isDirectory reports whether the drive is the disk file of a directory (diskmgr.DiskFile).
 func (d Drive) isDirectory() bool { return path.Base(d.Path) == "ashlar.disk" }
 
-// Room is how much can still be written. Bytes are user bytes of whole stripes in the
-// large code, spread over the groups as keys spread them.
+// Room is how much can still be written. Bytes are user bytes of content like that
+// which is stored (content.go), spread over the groups as keys spread them.
 type Room struct {
 	// WritableBytes fit until some PUT is refused because disks are full.
 	WritableBytes uint64 `json:"writable_bytes"`
@@ -45,6 +47,9 @@ type Room struct {
 	DegradedBytes uint64 `json:"degraded_bytes,omitempty"`
 	// ReclaimableBytes fit on top when compaction has given back what was deleted.
 	ReclaimableBytes uint64 `json:"reclaimable_bytes"`
+	// RawBytes is what IntactBytes take on the disks, at RawPerByte each. Versions 1 to 6 report neither.
+	RawBytes   uint64  `json:"raw_bytes"`
+	RawPerByte float64 `json:"raw_per_byte"`
 	// UsedPercent is the share of what fits that is taken, and will be after compaction.
 	UsedPercent int `json:"used_percent"`
 	// DisksFull take no more pieces; GroupsFull have too few others for a PUT.
@@ -63,19 +68,28 @@ type rooms struct {
 	m     *topology.Map
 	f     Facts
 	slots []int // pieces that each disk gets of a large stripe in every group
+	// load is slots for as many user bytes of the table's content, each of which takes rawPerByte.
+	// hasSmall: some of that has the small code.
+	load       []float64
+	rawPerByte float64
+	hasSmall   bool
+	// worth converts a disk's raw bytes of that content into bytes of whole pieces. It is nil without content.
+	worth []float64
+
 	piece uint64
 }
 
 func newRooms(m *topology.Map, f Facts) *rooms {
 	large := m.Settings.Large
-	r := &rooms{m: m, f: f, slots: make([]int, len(m.Disks))}
+	r := &rooms{m: m, f: f, slots: slotsOf(m, large), load: make([]float64, len(m.Disks))}
 	if large.K > 0 {
 		r.piece = uint64(m.Settings.StripeBytes) / uint64(large.K)
 	}
-	for _, g := range m.Groups {
-		for _, n := range g.Disks[:min(large.Pieces(), len(g.Disks))] {
-			r.slots[n]++
-		}
+	if r.piece > 0 {
+		r.rawPerByte = float64(r.record()) * float64(large.Pieces()) / float64(r.piece*uint64(large.K))
+	}
+	for n, slots := range r.slots {
+		r.load[n] = float64(slots)
 	}
 	return r
 }
@@ -118,7 +132,14 @@ func (r *rooms) writable(n int) (now, later uint64) {
 			return now, now
 		}
 	}
-	used, fits := d.UsedBytes/r.record()*r.piece, r.fits(n)
+	taken := d.UsedBytes + d.Pieces*footerEntry
+	used, fits := taken/r.record()*r.piece, r.fits(n)
+	if r.worth != nil {
+		used = uint64(float64(taken) * r.worth[n])
+		if now > 0 { // PUTs end with the first writer that finds no segment, so the others keep about half
+			now += uint64(float64(d.Room.OpenBytes) / 2 * r.worth[n])
+		}
+	}
 	return now, max(now, fits-min(used, fits))
 }
 
@@ -126,8 +147,8 @@ func (r *rooms) writable(n int) (now, later uint64) {
 // same share of what comes.
 func (r *rooms) usable() uint64 {
 	perSlot := -1.0
-	for i, n := range r.slots {
-		if fit := float64(r.fits(i)) / float64(n); n > 0 && (perSlot < 0 || fit < perSlot) {
+	for i, n := range r.load {
+		if fit := float64(r.fits(i)) / n; n > 0 && (perSlot < 0 || fit < perSlot) {
 			perSlot = fit
 		}
 	}
@@ -148,8 +169,8 @@ func (r *rooms) room(usable uint64) *Room {
 	empty := make([]float64, len(r.m.Disks))
 	fullest, fullestLater := math.Inf(1), math.Inf(1)
 	said := false
-	for i, slots := range r.slots {
-		if slots == 0 || !r.m.Live(topology.DiskNum(i)) {
+	for i, load := range r.load {
+		if load == 0 || !r.m.Live(topology.DiskNum(i)) {
 			continue
 		}
 		if _, heard := r.f.Disks[topology.DiskNum(i)]; !heard || r.piece == 0 {
@@ -159,8 +180,8 @@ func (r *rooms) room(usable uint64) *Room {
 		room.DisksFull += one(r.f.Disks[topology.DiskNum(i)].Room.full())
 		room.DisksTooSmall += one(r.known(i) && r.f.Disks[topology.DiskNum(i)].Room.SegmentBytes < r.record())
 		n, l := r.writable(i)
-		now[i], later[i] = float64(n)/float64(slots), float64(l)/float64(slots)
-		empty[i] = float64(r.fits(i)) / float64(slots)
+		now[i], later[i] = float64(n)/load, float64(l)/load
+		empty[i] = float64(r.fits(i)) / load
 		fullest, fullestLater = min(fullest, now[i]), min(fullestLater, later[i])
 	}
 	if !said {
@@ -183,6 +204,7 @@ func (r *rooms) room(usable uint64) *Room {
 	beyond := max(r.userBytes(r.leastTaken(empty)), usable) - usable
 	room.DegradedBytes = min(beyond, room.WritableBytes-r.userBytes(fullest))
 	all -= min(beyond, all-r.userBytes(fullestLater))
+	room.RawBytes, room.RawPerByte = uint64(float64(room.IntactBytes())*r.rawPerByte), r.rawPerByte
 	if usable > 0 {
 		room.UsedPercent = int((usable - min(all, usable)) * 100 / usable)
 	}
@@ -193,17 +215,22 @@ func (r *rooms) room(usable uint64) *Room {
 func (r *rooms) leastTaken(perDisk []float64) float64 {
 	least := -1.0
 	for i := range r.m.Groups {
-		if takes, ok := r.takes(&r.m.Groups[i], perDisk); ok && (least < 0 || takes < least) {
+		takes, ok := r.takes(&r.m.Groups[i], r.m.Settings.Large, perDisk)
+		if ok && r.hasSmall {
+			if copies, has := r.takes(&r.m.Groups[i], r.m.Settings.Small, perDisk); has {
+				takes = min(takes, copies)
+			}
+		}
+		if ok && (least < 0 || takes < least) {
 			least = takes
 		}
 	}
 	return least
 }
 
-// takes is how much of each piece the group can take until a PUT of a whole stripe has too
+// takes is how much of each piece the group can take until a PUT with a code has too
 // few disks; not ok: it has too few as it is.
-func (r *rooms) takes(g *topology.Group, perDisk []float64) (bytes float64, ok bool) {
-	code := r.m.Settings.Large
+func (r *rooms) takes(g *topology.Group, code ashlar.Code, perDisk []float64) (bytes float64, ok bool) {
 	left := make([]float64, 0, 32) // on the stack, for all but the widest codes
 	for _, n := range g.Disks[:min(code.Pieces(), len(g.Disks))] {
 		if r.m.Live(n) {
@@ -253,9 +280,17 @@ func (r *Room) near() bool { return r != nil && r.UsedPercent >= nearFullPercent
 // tooSmall reports whether PUTs of large objects are rejected because their pieces do not fit.
 func (r *Room) tooSmall() bool { return r != nil && r.DisksTooSmall > 0 && r.WritableBytes == 0 }
 
+// inRawBytes follows the free space in a message.
+func (r *Room) inRawBytes() string {
+	if r.RawPerByte == 0 {
+		return ""
+	}
+	return " (" + Size(r.RawBytes) + " raw)"
+}
+
 // of says in words how much can still be written to so many groups.
 func (r *Room) of(groups int) string {
-	s := Size(r.IntactBytes()) + " more can be written"
+	s := Size(r.IntactBytes()) + " more can be written" + r.inRawBytes()
 	if r.tooSmall() {
 		s = fmt.Sprintf("large objects get 503: a piece of a full stripe does not fit the segments of %s; "+
 			"use larger disks, or set a smaller stripe size with `ashlar class set`", plural(r.DisksTooSmall, "disk"))

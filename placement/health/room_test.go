@@ -238,7 +238,7 @@ func TestEachClassOnOtherDisksIsReported(t *testing.T) {
 				medium, segments = topology.MediumHDD, free.hdd
 			}
 			m.Disks[i].Medium = medium
-			f.Disks[topology.DiskNum(i)] = DiskFacts{UsedBytes: uint64(16-segments) * testSegment, Room: DiskRoom{segments, testSegment}}
+			f.Disks[topology.DiskNum(i)] = DiskFacts{UsedBytes: uint64(16-segments) * testSegment, Room: DiskRoom{Segments: segments, SegmentBytes: testSegment}}
 		}
 		var got []string
 		for _, c := range Judge(m, f).Codes {

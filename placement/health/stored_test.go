@@ -23,7 +23,7 @@ func TestStoredBytesFollowTheMixOfCodes(t *testing.T) {
 		"a tiny sample":    {[]Stored{small}, 15e16, 1e17},
 		"another class":    {[]Stored{large, {Table: 1, Code: small.Code, Bytes: 1e9}}, 15e7, 1e8},
 	} {
-		if got := storedBytes(m, c.used, c.counted); math.Abs(float64(got)/float64(c.want)-1) > 0.01 {
+		if got := storedBytes(m, 0, c.used, c.counted); math.Abs(float64(got)/float64(c.want)-1) > 0.01 {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}

@@ -99,13 +99,15 @@ type spread struct {
 	zones cover[string]
 	// lastResort counts the further pieces that only failed disks serve.
 	lastResort int
+	// ofEachStripe is how many pieces every stripe has, if moves make that more than live and lastResort.
+	ofEachStripe int
 }
 
 // left is how many more pieces a stripe can lose; it is negative if the stripe is unreadable. Failed disks
-// can keep it readable, but add no failure tolerance.
+// and one side of a move can keep it readable, but add no failure tolerance.
 func (s *spread) left(code ashlar.Code) int {
 	left := s.live - int(code.K)
-	return max(left, min(left+s.lastResort, 0))
+	return max(left, min(max(left+s.lastResort, s.ofEachStripe-int(code.K)), 0))
 }
 
 // on notes that a piece needs a disk.
@@ -118,7 +120,7 @@ func (s *spread) on(m *topology.Map, n topology.DiskNum, piece int) {
 
 // group judges one group for every code that stripes on it may have.
 func (c *census) group(m *topology.Map, g *topology.Group, codes []ashlar.Code) {
-	missing, edge, unreadable, offline := false, false, false, false
+	missing, edge, unreadable, offline, split := false, false, false, false, false
 	least := len(g.Disks)
 	for i, n := range g.Disks {
 		c.unhealed = c.unhealed || !m.Live(n) || m.Disks[n].Doubt != 0 && g.Fill(i) == nil
@@ -132,6 +134,7 @@ func (c *census) group(m *topology.Map, g *topology.Group, codes []ashlar.Code) 
 		missing = missing || lost > 0
 		edge = edge || lost > 0 && left == 0
 		unreadable = unreadable || left < 0
+		split = split || left == 0 && s.live+s.lastResort < int(code.K)
 		offline = offline || left < 0 && responding(m, g, pieces) < int(code.K)
 		c.atRisk = c.atRisk || lost >= 1 && left <= 0 || lost >= 2 && left <= 1
 	}
@@ -139,6 +142,7 @@ func (c *census) group(m *topology.Map, g *topology.Group, codes []ashlar.Code) 
 	c.worst.Missing += one(missing)
 	c.worst.Edge += one(edge)
 	c.worst.Unreadable += one(unreadable)
+	c.worst.Split += one(split && !unreadable)
 	c.unproven += one(unreadable && !offline)
 }
 
@@ -196,7 +200,30 @@ func spreadOf(m *topology.Map, g *topology.Group, pieces []topology.DiskNum, mis
 			s.on(m, f.From, i)
 		}
 	}
+	if missing == nil && len(g.Fills) > 1 && s.live < len(pieces) {
+		s.ofEachStripe = ofEachStripe(m, g, pieces)
+	}
 	return s
+}
+
+// ofEachStripe counts the pieces that can be read of the worst stripe of a group. Of the positions that were
+// reassigned together, a stripe has all on the previous disks or all on the new ones. The data check that follows
+// such a failure (state.someUnreadable) finds the exceptions, such as a stripe that was being written at that time.
+func ofEachStripe(m *topology.Map, g *topology.Group, pieces []topology.DiskNum) (n int) {
+	previous, next := map[ashlar.Epoch]int{}, map[ashlar.Epoch]int{}
+	for i, disk := range pieces {
+		switch f := g.Fill(i); {
+		case f == nil:
+			n += one(holds(m, disk))
+		case !f.Gap:
+			previous[f.Since] += one(holds(m, f.From))
+			next[f.Since] += one(holds(m, disk))
+		}
+	}
+	for since := range previous {
+		n += min(previous[since], next[since])
+	}
+	return n
 }
 
 // survives tells how many disks, hosts or zones may go when left pieces may.

@@ -1,12 +1,15 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"math"
 	"slices"
 	"text/tabwriter"
 	"time"
+
+	"ashlar/placement/topology"
 )
 
 const (
@@ -29,6 +32,43 @@ type Sample struct {
 	At          time.Time `json:"at"`
 	StoredBytes uint64    `json:"stored_bytes"`
 	UsableBytes uint64    `json:"usable_bytes"`
+	// UsedBytes is 0 in the samples of versions 1 to 6.
+	UsedBytes uint64 `json:"used_bytes,omitempty"`
+	// Others has these three figures for the disks of other classes, by gauge.key. They are lists
+	// to keep the history small. A Trend has none.
+	Others map[string][3]uint64 `json:"others,omitempty"`
+}
+
+// gauge is a class, or its small objects if they have their own placement groups.
+type gauge struct {
+	class    string
+	small    bool
+	capacity Capacity
+	room     *Room
+}
+
+func (g gauge) key() string {
+	if g.small {
+		return g.class + "/small"
+	}
+	return g.class
+}
+
+// gauges begin with that of STANDARD.
+func (st *Status) gauges() (all []gauge) {
+	for _, c := range st.Classes {
+		if c.Capacity == (Capacity{}) { // from a leader of version 6
+			return []gauge{{capacity: st.Capacity, room: cmp.Or(c.Room, st.Room)}}
+		}
+		all = append(all, gauge{c.Name, false, c.Capacity, c.Room})
+		if c.SmallCapacity != nil {
+			all = append(all, gauge{c.Name, true, *c.SmallCapacity, c.SmallRoom})
+		}
+	}
+	if all == nil {
+		return []gauge{{capacity: st.Capacity, room: st.Room}}
+	}
+	return all
 }
 
 // Measure adds a sample if there is none from the last hour, and reports whether it did. A new sample
@@ -52,7 +92,16 @@ func (h *History) Measure(now time.Time, st *Status) bool {
 func (st *Status) measured() bool { return st.Room != nil && st.Worst.Missing == 0 }
 
 func (st *Status) sample(now time.Time) Sample {
-	return Sample{now, st.Capacity.StoredBytes, st.Capacity.UsableBytes}
+	all := st.gauges()
+	c := all[0].capacity
+	s := Sample{At: now, StoredBytes: c.StoredBytes, UsableBytes: c.UsableBytes, UsedBytes: c.UsedBytes}
+	if len(all) > 1 {
+		s.Others = map[string][3]uint64{}
+	}
+	for _, g := range all[1:] {
+		s.Others[g.key()] = [3]uint64{g.capacity.StoredBytes, g.capacity.UsableBytes, g.capacity.UsedBytes}
+	}
+	return s
 }
 
 // shown reports whether a sample is neither too old to be shown nor in the future.
@@ -86,34 +135,48 @@ type Trend struct {
 	TrendDays         int    `json:"trend_days"`
 	// FullInDays is when the cluster will be full at this rate; 0 if that is too far ahead to predict.
 	FullInDays int `json:"full_in_days"`
+	// Class is empty in the trend of STANDARD. Small: it is about the small objects of the class.
+	Class string `json:"class,omitempty"`
+	Small bool   `json:"small_objects,omitempty"`
+	// Others are the trends of the other classes, and of small objects with their own placement groups.
+	Others []Trend `json:"others,omitempty"`
 }
 
 // Trend combines the samples with the current status.
 func (h History) Trend(st Status, now time.Time) Trend {
-	t := Trend{Samples: []Sample{}}
-	for _, s := range h.Samples {
-		if s.shown(now) {
-			t.Samples = append(t.Samples, s)
+	samples := slices.DeleteFunc(slices.Clone(h.Samples), func(s Sample) bool { return !s.shown(now) })
+	if st.measured() {
+		samples = append(samples, st.sample(now.UTC().Truncate(time.Second)))
+	}
+	var all []Trend
+	for i, g := range st.gauges() {
+		t := Trend{Samples: []Sample{}}
+		if i > 0 {
+			t.Class, t.Small = g.class, g.small
 		}
+		for _, s := range samples {
+			if other, has := s.Others[g.key()]; i > 0 && has {
+				t.Samples = append(t.Samples, Sample{At: s.At, StoredBytes: other[0], UsableBytes: other[1], UsedBytes: other[2]})
+			} else if i == 0 {
+				s.Others = nil
+				t.Samples = append(t.Samples, s)
+			}
+		}
+		if st.measured() && g.room != nil {
+			left := g.room.IntactBytes() + g.room.ReclaimableBytes
+			if t.Full = g.room.GroupsFull > 0 || left == 0; !t.Full {
+				t.forecast(left, g.room.RawPerByte)
+			}
+		}
+		all = append(all, t)
 	}
-	if !st.measured() {
-		return t
-	}
-	t.Samples = append(t.Samples, st.sample(now.UTC().Truncate(time.Second)))
-	space := st.Room
-	if len(st.Classes) > 0 && st.Classes[0].Room != nil { // the samples are those of STANDARD
-		space = st.Classes[0].Room
-	}
-	left := space.IntactBytes() + space.ReclaimableBytes
-	if t.Full = space.GroupsFull > 0 || left == 0; !t.Full {
-		t.forecast(left)
-	}
-	return t
+	all[0].Others = all[1:]
+	return all[0]
 }
 
 // forecast computes how fast the stored bytes grew, and how long the free space will last. One large
 // upload is no trend: each half of the period must have its share of the growth.
-func (t *Trend) forecast(left uint64) {
+func (t *Trend) forecast(left uint64, rawPerByte float64) {
 	last := t.Samples[len(t.Samples)-1]
 	first := t.Samples[slices.IndexFunc(t.Samples, func(s Sample) bool { return last.At.Sub(s.At) <= trendSpan })]
 	span := last.At.Sub(first.At)
@@ -127,7 +190,12 @@ func (t *Trend) forecast(left uint64) {
 	days := span.Hours() / 24
 	perDay := float64(grown) / days
 	t.GrowthBytesPerDay, t.TrendDays = uint64(perDay), int(math.Round(days))
-	if in := float64(left) / perDay; in <= trendReach*days {
+	in := float64(left) / perDay
+	if first.UsedBytes > 0 && last.UsedBytes > first.UsedBytes && rawPerByte > 0 {
+		// What has come lately, or to another class on these disks, may cost more than the class's content.
+		in = float64(left) * rawPerByte / float64(last.UsedBytes-first.UsedBytes) * days
+	}
+	if in <= trendReach*days {
 		t.FullInDays = int(math.Ceil(in))
 	}
 }
@@ -185,13 +253,43 @@ func (s Sample) Percent() uint64 {
 // linesMax is how many samples are printed.
 const linesMax = 20
 
-// Render prints the forecast and how full the cluster was.
+// All returns the trend and its Others.
+func (t Trend) All() []Trend { return append([]Trend{t}, t.Others...) }
+
+// Title names the class. It is empty if there is only one trend.
+func (t Trend) Title() string {
+	switch {
+	case t.Small:
+		return "Class " + t.Class + ", small objects"
+	case t.Class != "" || len(t.Others) > 0:
+		return "Class " + cmp.Or(t.Class, topology.Standard)
+	}
+	return ""
+}
+
+// Raw is UsedBytes for people.
+func (s Sample) Raw() string {
+	if s.UsedBytes == 0 && s.StoredBytes > 0 {
+		return "-"
+	}
+	return Size(s.UsedBytes)
+}
+
+// Render prints the forecast for each class, and how full it was.
 func (t Trend) Render(out io.Writer) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, t.Forecast())
-	fmt.Fprintln(w, "TIME (UTC)\tSTORED\tUSABLE\tFULL")
-	for _, s := range t.Some(linesMax) {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d %%\n", s.At.UTC().Format(time.DateTime), Size(s.StoredBytes), Size(s.UsableBytes), s.Percent())
+	for i, t := range t.All() {
+		if i > 0 {
+			fmt.Fprintln(w)
+		}
+		if title := t.Title(); title != "" {
+			fmt.Fprintln(w, title)
+		}
+		fmt.Fprintln(w, t.Forecast())
+		fmt.Fprintln(w, "TIME (UTC)\tSTORED\tUSABLE\tFULL\tRAW USED")
+		for _, s := range t.Some(linesMax) {
+			fmt.Fprintf(w, "%s\t%s\t%s\t%d %%\t%s\n", s.At.UTC().Format(time.DateTime), Size(s.StoredBytes), Size(s.UsableBytes), s.Percent(), s.Raw())
+		}
 	}
 	return w.Flush()
 }

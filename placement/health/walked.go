@@ -13,6 +13,7 @@ type WalkedMap struct {
 	m          *topology.Map
 	groups     func() census
 	violations func() []layout.Violation
+	belowShare func() []topology.DiskNum
 }
 
 // WalkMap keeps m, which must not be changed afterwards.
@@ -21,6 +22,7 @@ func WalkMap(m *topology.Map) *WalkedMap {
 		m:          m,
 		groups:     sync.OnceValue(func() census { return countGroups(m) }),
 		violations: sync.OnceValue(func() []layout.Violation { return layout.Check(m) }),
+		belowShare: sync.OnceValue(func() []topology.DiskNum { return belowShare(m) }),
 	}
 }
 

@@ -188,6 +188,8 @@ type Disk struct {
 	Bytes  uint64 // capacity
 	Used   uint64 // bytes
 	Pieces uint64
+	// Content is what the pieces are. Nobody changes it.
+	Content []health.Held
 	// Sequence is how far its log is, 0 if that is not said. Lost records were acknowledged
 	// and not there when it was opened.
 	Sequence, Lost uint64
@@ -535,7 +537,7 @@ func (s *Machine) Facts() health.Facts {
 			if mem := s.heard[d.Host]; d.Drain && (mem == nil || mem.reported < s.drained) {
 				r.Displaced = health.Displaced{} // nothing was displaced before the drain
 			}
-			f.Disks[topology.DiskNum(i)] = health.DiskFacts{UsedBytes: r.Used, Pieces: r.Pieces, Room: r.Room, Reason: r.Reason, Scrub: r.Scrub, Smart: r.Smart, Latency: r.Latency, Drive: r.Drive, Lost: r.Lost,
+			f.Disks[topology.DiskNum(i)] = health.DiskFacts{UsedBytes: r.Used, Pieces: r.Pieces, Content: r.Content, Room: r.Room, Reason: r.Reason, Scrub: r.Scrub, Smart: r.Smart, Latency: r.Latency, Drive: r.Drive, Lost: r.Lost,
 				Displaced: r.Displaced, Absent: r.Failed && r.Reason == notSeen, Condition: r.Condition, Errors: r.Errors, NotDrained: s.failing.disks[d.ID].why}
 		}
 	}

@@ -2357,6 +2357,10 @@ type DiskReport struct {
 	Outages   uint64 `protobuf:"varint,33,opt,name=outages,proto3" json:"outages,omitempty"`
 	// The pieces on it. Versions 1 to 5 report none.
 	Pieces uint64 `protobuf:"varint,34,opt,name=pieces,proto3" json:"pieces,omitempty"`
+	// What they are. Versions 1 to 6 do not say.
+	Content []*Held `protobuf:"bytes,70,rep,name=content,proto3" json:"content,omitempty"`
+	// What its open segments have left. Versions 1 to 6 do not say.
+	OpenRoom uint64 `protobuf:"varint,71,opt,name=open_room,json=openRoom,proto3" json:"open_room,omitempty"`
 	// Identifies the faults in this report, for Disk.cleared_stamps.
 	FaultStamps string `protobuf:"bytes,35,opt,name=fault_stamps,json=faultStamps,proto3" json:"fault_stamps,omitempty"`
 	// A health.DiskLatency. Versions 1 to 5 report none.
@@ -2609,6 +2613,20 @@ func (x *DiskReport) GetPieces() uint64 {
 	return 0
 }
 
+func (x *DiskReport) GetContent() []*Held {
+	if x != nil {
+		return x.Content
+	}
+	return nil
+}
+
+func (x *DiskReport) GetOpenRoom() uint64 {
+	if x != nil {
+		return x.OpenRoom
+	}
+	return 0
+}
+
 func (x *DiskReport) GetFaultStamps() string {
 	if x != nil {
 		return x.FaultStamps
@@ -2755,6 +2773,99 @@ func (x *SmartReport) GetTemperature() int64 {
 	return 0
 }
 
+// Held is a health.Held.
+type Held struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Table         uint32                 `protobuf:"varint,1,opt,name=table,proto3" json:"table,omitempty"`
+	K             uint32                 `protobuf:"varint,2,opt,name=k,proto3" json:"k,omitempty"`
+	M             uint32                 `protobuf:"varint,3,opt,name=m,proto3" json:"m,omitempty"`
+	Journal       bool                   `protobuf:"varint,4,opt,name=journal,proto3" json:"journal,omitempty"`
+	Pieces        uint64                 `protobuf:"varint,5,opt,name=pieces,proto3" json:"pieces,omitempty"`
+	RecordBytes   uint64                 `protobuf:"varint,6,opt,name=record_bytes,json=recordBytes,proto3" json:"record_bytes,omitempty"`
+	StripeBytes   uint64                 `protobuf:"varint,7,opt,name=stripe_bytes,json=stripeBytes,proto3" json:"stripe_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Held) Reset() {
+	*x = Held{}
+	mi := &file_placement_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Held) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Held) ProtoMessage() {}
+
+func (x *Held) ProtoReflect() protoreflect.Message {
+	mi := &file_placement_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Held.ProtoReflect.Descriptor instead.
+func (*Held) Descriptor() ([]byte, []int) {
+	return file_placement_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *Held) GetTable() uint32 {
+	if x != nil {
+		return x.Table
+	}
+	return 0
+}
+
+func (x *Held) GetK() uint32 {
+	if x != nil {
+		return x.K
+	}
+	return 0
+}
+
+func (x *Held) GetM() uint32 {
+	if x != nil {
+		return x.M
+	}
+	return 0
+}
+
+func (x *Held) GetJournal() bool {
+	if x != nil {
+		return x.Journal
+	}
+	return false
+}
+
+func (x *Held) GetPieces() uint64 {
+	if x != nil {
+		return x.Pieces
+	}
+	return 0
+}
+
+func (x *Held) GetRecordBytes() uint64 {
+	if x != nil {
+		return x.RecordBytes
+	}
+	return 0
+}
+
+func (x *Held) GetStripeBytes() uint64 {
+	if x != nil {
+		return x.StripeBytes
+	}
+	return 0
+}
+
 type ScrubReport struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	PeriodNanos int64                  `protobuf:"varint,1,opt,name=period_nanos,json=periodNanos,proto3" json:"period_nanos,omitempty"`
@@ -2783,7 +2894,7 @@ type ScrubReport struct {
 
 func (x *ScrubReport) Reset() {
 	*x = ScrubReport{}
-	mi := &file_placement_proto_msgTypes[26]
+	mi := &file_placement_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2795,7 +2906,7 @@ func (x *ScrubReport) String() string {
 func (*ScrubReport) ProtoMessage() {}
 
 func (x *ScrubReport) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[26]
+	mi := &file_placement_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2808,7 +2919,7 @@ func (x *ScrubReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubReport.ProtoReflect.Descriptor instead.
 func (*ScrubReport) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{26}
+	return file_placement_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ScrubReport) GetPeriodNanos() int64 {
@@ -2913,7 +3024,7 @@ type HeartbeatReply struct {
 
 func (x *HeartbeatReply) Reset() {
 	*x = HeartbeatReply{}
-	mi := &file_placement_proto_msgTypes[27]
+	mi := &file_placement_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2925,7 +3036,7 @@ func (x *HeartbeatReply) String() string {
 func (*HeartbeatReply) ProtoMessage() {}
 
 func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[27]
+	mi := &file_placement_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2938,7 +3049,7 @@ func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatReply.ProtoReflect.Descriptor instead.
 func (*HeartbeatReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{27}
+	return file_placement_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *HeartbeatReply) GetHost() uint32 {
@@ -2999,7 +3110,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_placement_proto_msgTypes[28]
+	mi := &file_placement_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3011,7 +3122,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[28]
+	mi := &file_placement_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3024,7 +3135,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{28}
+	return file_placement_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WatchRequest) GetEpoch() uint64 {
@@ -3073,7 +3184,7 @@ type WatchReply struct {
 
 func (x *WatchReply) Reset() {
 	*x = WatchReply{}
-	mi := &file_placement_proto_msgTypes[29]
+	mi := &file_placement_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3085,7 +3196,7 @@ func (x *WatchReply) String() string {
 func (*WatchReply) ProtoMessage() {}
 
 func (x *WatchReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[29]
+	mi := &file_placement_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3098,7 +3209,7 @@ func (x *WatchReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReply.ProtoReflect.Descriptor instead.
 func (*WatchReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{29}
+	return file_placement_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WatchReply) GetMap() *Map {
@@ -3144,7 +3255,7 @@ type MapChange struct {
 
 func (x *MapChange) Reset() {
 	*x = MapChange{}
-	mi := &file_placement_proto_msgTypes[30]
+	mi := &file_placement_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3156,7 +3267,7 @@ func (x *MapChange) String() string {
 func (*MapChange) ProtoMessage() {}
 
 func (x *MapChange) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[30]
+	mi := &file_placement_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3169,7 +3280,7 @@ func (x *MapChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapChange.ProtoReflect.Descriptor instead.
 func (*MapChange) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{30}
+	return file_placement_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *MapChange) GetSplices() []*Splice {
@@ -3205,7 +3316,7 @@ type Splice struct {
 
 func (x *Splice) Reset() {
 	*x = Splice{}
-	mi := &file_placement_proto_msgTypes[31]
+	mi := &file_placement_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3217,7 +3328,7 @@ func (x *Splice) String() string {
 func (*Splice) ProtoMessage() {}
 
 func (x *Splice) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[31]
+	mi := &file_placement_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3230,7 +3341,7 @@ func (x *Splice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Splice.ProtoReflect.Descriptor instead.
 func (*Splice) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{31}
+	return file_placement_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Splice) GetKeep() uint64 {
@@ -3265,7 +3376,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_placement_proto_msgTypes[32]
+	mi := &file_placement_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3277,7 +3388,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[32]
+	mi := &file_placement_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3290,7 +3401,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{32}
+	return file_placement_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *StatusRequest) GetForwarded() bool {
@@ -3317,7 +3428,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_placement_proto_msgTypes[33]
+	mi := &file_placement_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3329,7 +3440,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[33]
+	mi := &file_placement_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3342,7 +3453,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{33}
+	return file_placement_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *StatusReply) GetStatus() []byte {
@@ -3365,7 +3476,7 @@ type MoveReplicaRequest struct {
 
 func (x *MoveReplicaRequest) Reset() {
 	*x = MoveReplicaRequest{}
-	mi := &file_placement_proto_msgTypes[34]
+	mi := &file_placement_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3377,7 +3488,7 @@ func (x *MoveReplicaRequest) String() string {
 func (*MoveReplicaRequest) ProtoMessage() {}
 
 func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[34]
+	mi := &file_placement_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3390,7 +3501,7 @@ func (x *MoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*MoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{34}
+	return file_placement_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *MoveReplicaRequest) GetShard() uint32 {
@@ -3434,7 +3545,7 @@ type MoveReplicaReply struct {
 
 func (x *MoveReplicaReply) Reset() {
 	*x = MoveReplicaReply{}
-	mi := &file_placement_proto_msgTypes[35]
+	mi := &file_placement_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3446,7 +3557,7 @@ func (x *MoveReplicaReply) String() string {
 func (*MoveReplicaReply) ProtoMessage() {}
 
 func (x *MoveReplicaReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[35]
+	mi := &file_placement_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3459,7 +3570,7 @@ func (x *MoveReplicaReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveReplicaReply.ProtoReflect.Descriptor instead.
 func (*MoveReplicaReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{35}
+	return file_placement_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MoveReplicaReply) GetEpoch() uint64 {
@@ -3492,7 +3603,7 @@ type ShardsRequest struct {
 
 func (x *ShardsRequest) Reset() {
 	*x = ShardsRequest{}
-	mi := &file_placement_proto_msgTypes[36]
+	mi := &file_placement_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3504,7 +3615,7 @@ func (x *ShardsRequest) String() string {
 func (*ShardsRequest) ProtoMessage() {}
 
 func (x *ShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[36]
+	mi := &file_placement_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3517,7 +3628,7 @@ func (x *ShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardsRequest.ProtoReflect.Descriptor instead.
 func (*ShardsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{36}
+	return file_placement_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ShardsRequest) GetForwarded() bool {
@@ -3537,7 +3648,7 @@ type ShardsReply struct {
 
 func (x *ShardsReply) Reset() {
 	*x = ShardsReply{}
-	mi := &file_placement_proto_msgTypes[37]
+	mi := &file_placement_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3549,7 +3660,7 @@ func (x *ShardsReply) String() string {
 func (*ShardsReply) ProtoMessage() {}
 
 func (x *ShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[37]
+	mi := &file_placement_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3562,7 +3673,7 @@ func (x *ShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardsReply.ProtoReflect.Descriptor instead.
 func (*ShardsReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{37}
+	return file_placement_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ShardsReply) GetShards() []byte {
@@ -3581,7 +3692,7 @@ type HostsRequest struct {
 
 func (x *HostsRequest) Reset() {
 	*x = HostsRequest{}
-	mi := &file_placement_proto_msgTypes[38]
+	mi := &file_placement_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3593,7 +3704,7 @@ func (x *HostsRequest) String() string {
 func (*HostsRequest) ProtoMessage() {}
 
 func (x *HostsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[38]
+	mi := &file_placement_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3606,7 +3717,7 @@ func (x *HostsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostsRequest.ProtoReflect.Descriptor instead.
 func (*HostsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{38}
+	return file_placement_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *HostsRequest) GetForwarded() bool {
@@ -3626,7 +3737,7 @@ type HostsReply struct {
 
 func (x *HostsReply) Reset() {
 	*x = HostsReply{}
-	mi := &file_placement_proto_msgTypes[39]
+	mi := &file_placement_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3638,7 +3749,7 @@ func (x *HostsReply) String() string {
 func (*HostsReply) ProtoMessage() {}
 
 func (x *HostsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[39]
+	mi := &file_placement_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3651,7 +3762,7 @@ func (x *HostsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostsReply.ProtoReflect.Descriptor instead.
 func (*HostsReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{39}
+	return file_placement_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *HostsReply) GetHosts() []byte {
@@ -3669,7 +3780,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_placement_proto_msgTypes[40]
+	mi := &file_placement_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3681,7 +3792,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[40]
+	mi := &file_placement_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3694,7 +3805,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{40}
+	return file_placement_proto_rawDescGZIP(), []int{41}
 }
 
 type HistoryReply struct {
@@ -3707,7 +3818,7 @@ type HistoryReply struct {
 
 func (x *HistoryReply) Reset() {
 	*x = HistoryReply{}
-	mi := &file_placement_proto_msgTypes[41]
+	mi := &file_placement_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3719,7 +3830,7 @@ func (x *HistoryReply) String() string {
 func (*HistoryReply) ProtoMessage() {}
 
 func (x *HistoryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[41]
+	mi := &file_placement_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3732,7 +3843,7 @@ func (x *HistoryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryReply.ProtoReflect.Descriptor instead.
 func (*HistoryReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{41}
+	return file_placement_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *HistoryReply) GetHistory() []byte {
@@ -3762,7 +3873,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_placement_proto_msgTypes[42]
+	mi := &file_placement_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3774,7 +3885,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[42]
+	mi := &file_placement_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3787,7 +3898,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{42}
+	return file_placement_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RestoreRequest) GetBackup() []byte {
@@ -3848,7 +3959,7 @@ type RestoreReply struct {
 
 func (x *RestoreReply) Reset() {
 	*x = RestoreReply{}
-	mi := &file_placement_proto_msgTypes[43]
+	mi := &file_placement_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3860,7 +3971,7 @@ func (x *RestoreReply) String() string {
 func (*RestoreReply) ProtoMessage() {}
 
 func (x *RestoreReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[43]
+	mi := &file_placement_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3873,7 +3984,7 @@ func (x *RestoreReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreReply.ProtoReflect.Descriptor instead.
 func (*RestoreReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{43}
+	return file_placement_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RestoreReply) GetEpoch() uint64 {
@@ -3897,7 +4008,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_placement_proto_msgTypes[44]
+	mi := &file_placement_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3909,7 +4020,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[44]
+	mi := &file_placement_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3922,7 +4033,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{44}
+	return file_placement_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *JoinRequest) GetName() string {
@@ -3962,7 +4073,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_placement_proto_msgTypes[45]
+	mi := &file_placement_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3974,7 +4085,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[45]
+	mi := &file_placement_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3987,7 +4098,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{45}
+	return file_placement_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *JoinReply) GetBlank() bool {
@@ -4028,7 +4139,7 @@ type QuorumMember struct {
 
 func (x *QuorumMember) Reset() {
 	*x = QuorumMember{}
-	mi := &file_placement_proto_msgTypes[46]
+	mi := &file_placement_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4040,7 +4151,7 @@ func (x *QuorumMember) String() string {
 func (*QuorumMember) ProtoMessage() {}
 
 func (x *QuorumMember) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[46]
+	mi := &file_placement_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4053,7 +4164,7 @@ func (x *QuorumMember) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuorumMember.ProtoReflect.Descriptor instead.
 func (*QuorumMember) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{46}
+	return file_placement_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *QuorumMember) GetName() string {
@@ -4079,7 +4190,7 @@ type ReplaceRequest struct {
 
 func (x *ReplaceRequest) Reset() {
 	*x = ReplaceRequest{}
-	mi := &file_placement_proto_msgTypes[47]
+	mi := &file_placement_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4091,7 +4202,7 @@ func (x *ReplaceRequest) String() string {
 func (*ReplaceRequest) ProtoMessage() {}
 
 func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[47]
+	mi := &file_placement_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4104,7 +4215,7 @@ func (x *ReplaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{47}
+	return file_placement_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReplaceRequest) GetName() string {
@@ -4122,7 +4233,7 @@ type ReplaceReply struct {
 
 func (x *ReplaceReply) Reset() {
 	*x = ReplaceReply{}
-	mi := &file_placement_proto_msgTypes[48]
+	mi := &file_placement_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4134,7 +4245,7 @@ func (x *ReplaceReply) String() string {
 func (*ReplaceReply) ProtoMessage() {}
 
 func (x *ReplaceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[48]
+	mi := &file_placement_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4147,7 +4258,7 @@ func (x *ReplaceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceReply.ProtoReflect.Descriptor instead.
 func (*ReplaceReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{48}
+	return file_placement_proto_rawDescGZIP(), []int{49}
 }
 
 type DoubleGroupsRequest struct {
@@ -4160,7 +4271,7 @@ type DoubleGroupsRequest struct {
 
 func (x *DoubleGroupsRequest) Reset() {
 	*x = DoubleGroupsRequest{}
-	mi := &file_placement_proto_msgTypes[49]
+	mi := &file_placement_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4172,7 +4283,7 @@ func (x *DoubleGroupsRequest) String() string {
 func (*DoubleGroupsRequest) ProtoMessage() {}
 
 func (x *DoubleGroupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[49]
+	mi := &file_placement_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4185,7 +4296,7 @@ func (x *DoubleGroupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoubleGroupsRequest.ProtoReflect.Descriptor instead.
 func (*DoubleGroupsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{49}
+	return file_placement_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *DoubleGroupsRequest) GetGroups() uint32 {
@@ -4212,7 +4323,7 @@ type DoubleGroupsReply struct {
 
 func (x *DoubleGroupsReply) Reset() {
 	*x = DoubleGroupsReply{}
-	mi := &file_placement_proto_msgTypes[50]
+	mi := &file_placement_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4224,7 +4335,7 @@ func (x *DoubleGroupsReply) String() string {
 func (*DoubleGroupsReply) ProtoMessage() {}
 
 func (x *DoubleGroupsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[50]
+	mi := &file_placement_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4237,7 +4348,7 @@ func (x *DoubleGroupsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoubleGroupsReply.ProtoReflect.Descriptor instead.
 func (*DoubleGroupsReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{50}
+	return file_placement_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DoubleGroupsReply) GetEpoch() uint64 {
@@ -4256,7 +4367,7 @@ type PlanRequest struct {
 
 func (x *PlanRequest) Reset() {
 	*x = PlanRequest{}
-	mi := &file_placement_proto_msgTypes[51]
+	mi := &file_placement_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4268,7 +4379,7 @@ func (x *PlanRequest) String() string {
 func (*PlanRequest) ProtoMessage() {}
 
 func (x *PlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[51]
+	mi := &file_placement_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4281,7 +4392,7 @@ func (x *PlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRequest.ProtoReflect.Descriptor instead.
 func (*PlanRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{51}
+	return file_placement_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *PlanRequest) GetForwarded() bool {
@@ -4301,7 +4412,7 @@ type PlanReply struct {
 
 func (x *PlanReply) Reset() {
 	*x = PlanReply{}
-	mi := &file_placement_proto_msgTypes[52]
+	mi := &file_placement_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4313,7 +4424,7 @@ func (x *PlanReply) String() string {
 func (*PlanReply) ProtoMessage() {}
 
 func (x *PlanReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[52]
+	mi := &file_placement_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4326,7 +4437,7 @@ func (x *PlanReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanReply.ProtoReflect.Descriptor instead.
 func (*PlanReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{52}
+	return file_placement_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *PlanReply) GetPlan() []byte {
@@ -4346,7 +4457,7 @@ type ApplyRequest struct {
 
 func (x *ApplyRequest) Reset() {
 	*x = ApplyRequest{}
-	mi := &file_placement_proto_msgTypes[53]
+	mi := &file_placement_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4358,7 +4469,7 @@ func (x *ApplyRequest) String() string {
 func (*ApplyRequest) ProtoMessage() {}
 
 func (x *ApplyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[53]
+	mi := &file_placement_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4371,7 +4482,7 @@ func (x *ApplyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyRequest.ProtoReflect.Descriptor instead.
 func (*ApplyRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{53}
+	return file_placement_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ApplyRequest) GetId() string {
@@ -4400,7 +4511,7 @@ type ApplyReply struct {
 
 func (x *ApplyReply) Reset() {
 	*x = ApplyReply{}
-	mi := &file_placement_proto_msgTypes[54]
+	mi := &file_placement_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4412,7 +4523,7 @@ func (x *ApplyReply) String() string {
 func (*ApplyReply) ProtoMessage() {}
 
 func (x *ApplyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[54]
+	mi := &file_placement_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4425,7 +4536,7 @@ func (x *ApplyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyReply.ProtoReflect.Descriptor instead.
 func (*ApplyReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{54}
+	return file_placement_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ApplyReply) GetEpoch() uint64 {
@@ -4457,7 +4568,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_placement_proto_msgTypes[55]
+	mi := &file_placement_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4469,7 +4580,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[55]
+	mi := &file_placement_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4482,7 +4593,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{55}
+	return file_placement_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DrainRequest) GetDisks() []uint32 {
@@ -4525,7 +4636,7 @@ type DrainReply struct {
 
 func (x *DrainReply) Reset() {
 	*x = DrainReply{}
-	mi := &file_placement_proto_msgTypes[56]
+	mi := &file_placement_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4537,7 +4648,7 @@ func (x *DrainReply) String() string {
 func (*DrainReply) ProtoMessage() {}
 
 func (x *DrainReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[56]
+	mi := &file_placement_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4550,7 +4661,7 @@ func (x *DrainReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainReply.ProtoReflect.Descriptor instead.
 func (*DrainReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{56}
+	return file_placement_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DrainReply) GetDrain() []byte {
@@ -4580,7 +4691,7 @@ type RemoveHostRequest struct {
 
 func (x *RemoveHostRequest) Reset() {
 	*x = RemoveHostRequest{}
-	mi := &file_placement_proto_msgTypes[57]
+	mi := &file_placement_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4592,7 +4703,7 @@ func (x *RemoveHostRequest) String() string {
 func (*RemoveHostRequest) ProtoMessage() {}
 
 func (x *RemoveHostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[57]
+	mi := &file_placement_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4605,7 +4716,7 @@ func (x *RemoveHostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveHostRequest.ProtoReflect.Descriptor instead.
 func (*RemoveHostRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{57}
+	return file_placement_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RemoveHostRequest) GetName() string {
@@ -4643,7 +4754,7 @@ type RemoveHostReply struct {
 
 func (x *RemoveHostReply) Reset() {
 	*x = RemoveHostReply{}
-	mi := &file_placement_proto_msgTypes[58]
+	mi := &file_placement_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4655,7 +4766,7 @@ func (x *RemoveHostReply) String() string {
 func (*RemoveHostReply) ProtoMessage() {}
 
 func (x *RemoveHostReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[58]
+	mi := &file_placement_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4668,7 +4779,7 @@ func (x *RemoveHostReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveHostReply.ProtoReflect.Descriptor instead.
 func (*RemoveHostReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{58}
+	return file_placement_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RemoveHostReply) GetEpoch() uint64 {
@@ -4702,7 +4813,7 @@ type OkToStopRequest struct {
 
 func (x *OkToStopRequest) Reset() {
 	*x = OkToStopRequest{}
-	mi := &file_placement_proto_msgTypes[59]
+	mi := &file_placement_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4714,7 +4825,7 @@ func (x *OkToStopRequest) String() string {
 func (*OkToStopRequest) ProtoMessage() {}
 
 func (x *OkToStopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[59]
+	mi := &file_placement_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4727,7 +4838,7 @@ func (x *OkToStopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OkToStopRequest.ProtoReflect.Descriptor instead.
 func (*OkToStopRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{59}
+	return file_placement_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *OkToStopRequest) GetHosts() []string {
@@ -4754,7 +4865,7 @@ type OkToStopReply struct {
 
 func (x *OkToStopReply) Reset() {
 	*x = OkToStopReply{}
-	mi := &file_placement_proto_msgTypes[60]
+	mi := &file_placement_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4766,7 +4877,7 @@ func (x *OkToStopReply) String() string {
 func (*OkToStopReply) ProtoMessage() {}
 
 func (x *OkToStopReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[60]
+	mi := &file_placement_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4779,7 +4890,7 @@ func (x *OkToStopReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OkToStopReply.ProtoReflect.Descriptor instead.
 func (*OkToStopReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{60}
+	return file_placement_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *OkToStopReply) GetStop() []byte {
@@ -4801,7 +4912,7 @@ type MaintainRequest struct {
 
 func (x *MaintainRequest) Reset() {
 	*x = MaintainRequest{}
-	mi := &file_placement_proto_msgTypes[61]
+	mi := &file_placement_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4813,7 +4924,7 @@ func (x *MaintainRequest) String() string {
 func (*MaintainRequest) ProtoMessage() {}
 
 func (x *MaintainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[61]
+	mi := &file_placement_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4826,7 +4937,7 @@ func (x *MaintainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MaintainRequest.ProtoReflect.Descriptor instead.
 func (*MaintainRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{61}
+	return file_placement_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *MaintainRequest) GetHosts() []string {
@@ -4862,7 +4973,7 @@ type DeclareLostRequest struct {
 
 func (x *DeclareLostRequest) Reset() {
 	*x = DeclareLostRequest{}
-	mi := &file_placement_proto_msgTypes[62]
+	mi := &file_placement_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4874,7 +4985,7 @@ func (x *DeclareLostRequest) String() string {
 func (*DeclareLostRequest) ProtoMessage() {}
 
 func (x *DeclareLostRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[62]
+	mi := &file_placement_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4887,7 +4998,7 @@ func (x *DeclareLostRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareLostRequest.ProtoReflect.Descriptor instead.
 func (*DeclareLostRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{62}
+	return file_placement_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *DeclareLostRequest) GetHosts() []string {
@@ -4921,7 +5032,7 @@ type SetOutAfterRequest struct {
 
 func (x *SetOutAfterRequest) Reset() {
 	*x = SetOutAfterRequest{}
-	mi := &file_placement_proto_msgTypes[63]
+	mi := &file_placement_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4933,7 +5044,7 @@ func (x *SetOutAfterRequest) String() string {
 func (*SetOutAfterRequest) ProtoMessage() {}
 
 func (x *SetOutAfterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[63]
+	mi := &file_placement_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4946,7 +5057,7 @@ func (x *SetOutAfterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOutAfterRequest.ProtoReflect.Descriptor instead.
 func (*SetOutAfterRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{63}
+	return file_placement_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SetOutAfterRequest) GetDurationNanos() int64 {
@@ -4974,7 +5085,7 @@ type BackedUpRequest struct {
 
 func (x *BackedUpRequest) Reset() {
 	*x = BackedUpRequest{}
-	mi := &file_placement_proto_msgTypes[64]
+	mi := &file_placement_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4986,7 +5097,7 @@ func (x *BackedUpRequest) String() string {
 func (*BackedUpRequest) ProtoMessage() {}
 
 func (x *BackedUpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[64]
+	mi := &file_placement_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4999,7 +5110,7 @@ func (x *BackedUpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackedUpRequest.ProtoReflect.Descriptor instead.
 func (*BackedUpRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{64}
+	return file_placement_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *BackedUpRequest) GetMaxAgeNanos() int64 {
@@ -5024,7 +5135,7 @@ type BackedUpReply struct {
 
 func (x *BackedUpReply) Reset() {
 	*x = BackedUpReply{}
-	mi := &file_placement_proto_msgTypes[65]
+	mi := &file_placement_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5036,7 +5147,7 @@ func (x *BackedUpReply) String() string {
 func (*BackedUpReply) ProtoMessage() {}
 
 func (x *BackedUpReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[65]
+	mi := &file_placement_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5049,7 +5160,7 @@ func (x *BackedUpReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackedUpReply.ProtoReflect.Descriptor instead.
 func (*BackedUpReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{65}
+	return file_placement_proto_rawDescGZIP(), []int{66}
 }
 
 type RecoverShardRequest struct {
@@ -5076,7 +5187,7 @@ type RecoverShardRequest struct {
 
 func (x *RecoverShardRequest) Reset() {
 	*x = RecoverShardRequest{}
-	mi := &file_placement_proto_msgTypes[66]
+	mi := &file_placement_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5088,7 +5199,7 @@ func (x *RecoverShardRequest) String() string {
 func (*RecoverShardRequest) ProtoMessage() {}
 
 func (x *RecoverShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[66]
+	mi := &file_placement_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5101,7 +5212,7 @@ func (x *RecoverShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverShardRequest.ProtoReflect.Descriptor instead.
 func (*RecoverShardRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{66}
+	return file_placement_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RecoverShardRequest) GetShard() uint32 {
@@ -5178,7 +5289,7 @@ type SetClassRequest struct {
 
 func (x *SetClassRequest) Reset() {
 	*x = SetClassRequest{}
-	mi := &file_placement_proto_msgTypes[67]
+	mi := &file_placement_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5190,7 +5301,7 @@ func (x *SetClassRequest) String() string {
 func (*SetClassRequest) ProtoMessage() {}
 
 func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[67]
+	mi := &file_placement_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5203,7 +5314,7 @@ func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassRequest.ProtoReflect.Descriptor instead.
 func (*SetClassRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{67}
+	return file_placement_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *SetClassRequest) GetChange() []byte {
@@ -5235,7 +5346,7 @@ type SetScrubRequest struct {
 
 func (x *SetScrubRequest) Reset() {
 	*x = SetScrubRequest{}
-	mi := &file_placement_proto_msgTypes[68]
+	mi := &file_placement_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5247,7 +5358,7 @@ func (x *SetScrubRequest) String() string {
 func (*SetScrubRequest) ProtoMessage() {}
 
 func (x *SetScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[68]
+	mi := &file_placement_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5260,7 +5371,7 @@ func (x *SetScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetScrubRequest.ProtoReflect.Descriptor instead.
 func (*SetScrubRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{68}
+	return file_placement_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *SetScrubRequest) GetDisks() []uint32 {
@@ -5305,7 +5416,7 @@ type SetMediumRequest struct {
 
 func (x *SetMediumRequest) Reset() {
 	*x = SetMediumRequest{}
-	mi := &file_placement_proto_msgTypes[69]
+	mi := &file_placement_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5317,7 +5428,7 @@ func (x *SetMediumRequest) String() string {
 func (*SetMediumRequest) ProtoMessage() {}
 
 func (x *SetMediumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[69]
+	mi := &file_placement_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5330,7 +5441,7 @@ func (x *SetMediumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMediumRequest.ProtoReflect.Descriptor instead.
 func (*SetMediumRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{69}
+	return file_placement_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SetMediumRequest) GetDisks() []uint32 {
@@ -5374,7 +5485,7 @@ type SetSettingsRequest struct {
 
 func (x *SetSettingsRequest) Reset() {
 	*x = SetSettingsRequest{}
-	mi := &file_placement_proto_msgTypes[70]
+	mi := &file_placement_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5386,7 +5497,7 @@ func (x *SetSettingsRequest) String() string {
 func (*SetSettingsRequest) ProtoMessage() {}
 
 func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[70]
+	mi := &file_placement_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5399,7 +5510,7 @@ func (x *SetSettingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSettingsRequest.ProtoReflect.Descriptor instead.
 func (*SetSettingsRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{70}
+	return file_placement_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *SetSettingsRequest) GetBucketShards() uint32 {
@@ -5440,7 +5551,7 @@ type AdoptMapRequest struct {
 
 func (x *AdoptMapRequest) Reset() {
 	*x = AdoptMapRequest{}
-	mi := &file_placement_proto_msgTypes[71]
+	mi := &file_placement_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5452,7 +5563,7 @@ func (x *AdoptMapRequest) String() string {
 func (*AdoptMapRequest) ProtoMessage() {}
 
 func (x *AdoptMapRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[71]
+	mi := &file_placement_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5465,7 +5576,7 @@ func (x *AdoptMapRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptMapRequest.ProtoReflect.Descriptor instead.
 func (*AdoptMapRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{71}
+	return file_placement_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *AdoptMapRequest) GetMap() *Map {
@@ -5494,7 +5605,7 @@ type HostOrderReply struct {
 
 func (x *HostOrderReply) Reset() {
 	*x = HostOrderReply{}
-	mi := &file_placement_proto_msgTypes[72]
+	mi := &file_placement_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5506,7 +5617,7 @@ func (x *HostOrderReply) String() string {
 func (*HostOrderReply) ProtoMessage() {}
 
 func (x *HostOrderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[72]
+	mi := &file_placement_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5519,7 +5630,7 @@ func (x *HostOrderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostOrderReply.ProtoReflect.Descriptor instead.
 func (*HostOrderReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{72}
+	return file_placement_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *HostOrderReply) GetEpoch() uint64 {
@@ -5545,7 +5656,7 @@ type MovesRequest struct {
 
 func (x *MovesRequest) Reset() {
 	*x = MovesRequest{}
-	mi := &file_placement_proto_msgTypes[73]
+	mi := &file_placement_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5557,7 +5668,7 @@ func (x *MovesRequest) String() string {
 func (*MovesRequest) ProtoMessage() {}
 
 func (x *MovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[73]
+	mi := &file_placement_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5570,7 +5681,7 @@ func (x *MovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovesRequest.ProtoReflect.Descriptor instead.
 func (*MovesRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{73}
+	return file_placement_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *MovesRequest) GetForwarded() bool {
@@ -5590,7 +5701,7 @@ type MovesReply struct {
 
 func (x *MovesReply) Reset() {
 	*x = MovesReply{}
-	mi := &file_placement_proto_msgTypes[74]
+	mi := &file_placement_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5602,7 +5713,7 @@ func (x *MovesReply) String() string {
 func (*MovesReply) ProtoMessage() {}
 
 func (x *MovesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[74]
+	mi := &file_placement_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5615,7 +5726,7 @@ func (x *MovesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovesReply.ProtoReflect.Descriptor instead.
 func (*MovesReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{74}
+	return file_placement_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *MovesReply) GetMoves() []byte {
@@ -5637,7 +5748,7 @@ type SetMovesRequest struct {
 
 func (x *SetMovesRequest) Reset() {
 	*x = SetMovesRequest{}
-	mi := &file_placement_proto_msgTypes[75]
+	mi := &file_placement_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5649,7 +5760,7 @@ func (x *SetMovesRequest) String() string {
 func (*SetMovesRequest) ProtoMessage() {}
 
 func (x *SetMovesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[75]
+	mi := &file_placement_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5662,7 +5773,7 @@ func (x *SetMovesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMovesRequest.ProtoReflect.Descriptor instead.
 func (*SetMovesRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{75}
+	return file_placement_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SetMovesRequest) GetBytes() uint64 {
@@ -5695,7 +5806,7 @@ type SetMovesReply struct {
 
 func (x *SetMovesReply) Reset() {
 	*x = SetMovesReply{}
-	mi := &file_placement_proto_msgTypes[76]
+	mi := &file_placement_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5707,7 +5818,7 @@ func (x *SetMovesReply) String() string {
 func (*SetMovesReply) ProtoMessage() {}
 
 func (x *SetMovesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[76]
+	mi := &file_placement_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5720,7 +5831,7 @@ func (x *SetMovesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMovesReply.ProtoReflect.Descriptor instead.
 func (*SetMovesReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{76}
+	return file_placement_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *SetMovesReply) GetEpoch() uint64 {
@@ -5738,7 +5849,7 @@ type PingRequest struct {
 
 func (x *PingRequest) Reset() {
 	*x = PingRequest{}
-	mi := &file_placement_proto_msgTypes[77]
+	mi := &file_placement_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5750,7 +5861,7 @@ func (x *PingRequest) String() string {
 func (*PingRequest) ProtoMessage() {}
 
 func (x *PingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[77]
+	mi := &file_placement_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5763,7 +5874,7 @@ func (x *PingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingRequest.ProtoReflect.Descriptor instead.
 func (*PingRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{77}
+	return file_placement_proto_rawDescGZIP(), []int{78}
 }
 
 type PingReply struct {
@@ -5798,7 +5909,7 @@ type PingReply struct {
 
 func (x *PingReply) Reset() {
 	*x = PingReply{}
-	mi := &file_placement_proto_msgTypes[78]
+	mi := &file_placement_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5810,7 +5921,7 @@ func (x *PingReply) String() string {
 func (*PingReply) ProtoMessage() {}
 
 func (x *PingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[78]
+	mi := &file_placement_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5823,7 +5934,7 @@ func (x *PingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingReply.ProtoReflect.Descriptor instead.
 func (*PingReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{78}
+	return file_placement_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *PingReply) GetName() string {
@@ -5952,7 +6063,7 @@ type Map struct {
 
 func (x *Map) Reset() {
 	*x = Map{}
-	mi := &file_placement_proto_msgTypes[79]
+	mi := &file_placement_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5964,7 +6075,7 @@ func (x *Map) String() string {
 func (*Map) ProtoMessage() {}
 
 func (x *Map) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[79]
+	mi := &file_placement_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5977,7 +6088,7 @@ func (x *Map) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Map.ProtoReflect.Descriptor instead.
 func (*Map) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{79}
+	return file_placement_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Map) GetCluster() []byte {
@@ -6189,7 +6300,7 @@ type DiskKeys struct {
 
 func (x *DiskKeys) Reset() {
 	*x = DiskKeys{}
-	mi := &file_placement_proto_msgTypes[80]
+	mi := &file_placement_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6201,7 +6312,7 @@ func (x *DiskKeys) String() string {
 func (*DiskKeys) ProtoMessage() {}
 
 func (x *DiskKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[80]
+	mi := &file_placement_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6214,7 +6325,7 @@ func (x *DiskKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskKeys.ProtoReflect.Descriptor instead.
 func (*DiskKeys) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{80}
+	return file_placement_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *DiskKeys) GetVersion() uint64 {
@@ -6256,7 +6367,7 @@ type SetDiskKeysRequest struct {
 
 func (x *SetDiskKeysRequest) Reset() {
 	*x = SetDiskKeysRequest{}
-	mi := &file_placement_proto_msgTypes[81]
+	mi := &file_placement_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6268,7 +6379,7 @@ func (x *SetDiskKeysRequest) String() string {
 func (*SetDiskKeysRequest) ProtoMessage() {}
 
 func (x *SetDiskKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[81]
+	mi := &file_placement_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6281,7 +6392,7 @@ func (x *SetDiskKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDiskKeysRequest.ProtoReflect.Descriptor instead.
 func (*SetDiskKeysRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{81}
+	return file_placement_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *SetDiskKeysRequest) GetForwarded() bool {
@@ -6311,7 +6422,7 @@ type MapCounters struct {
 
 func (x *MapCounters) Reset() {
 	*x = MapCounters{}
-	mi := &file_placement_proto_msgTypes[82]
+	mi := &file_placement_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6323,7 +6434,7 @@ func (x *MapCounters) String() string {
 func (*MapCounters) ProtoMessage() {}
 
 func (x *MapCounters) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[82]
+	mi := &file_placement_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6336,7 +6447,7 @@ func (x *MapCounters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MapCounters.ProtoReflect.Descriptor instead.
 func (*MapCounters) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{82}
+	return file_placement_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *MapCounters) GetGroups() uint32 {
@@ -6384,7 +6495,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_placement_proto_msgTypes[83]
+	mi := &file_placement_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6396,7 +6507,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[83]
+	mi := &file_placement_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6409,7 +6520,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{83}
+	return file_placement_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Table) GetClass() string {
@@ -6478,7 +6589,7 @@ type FormerCode struct {
 
 func (x *FormerCode) Reset() {
 	*x = FormerCode{}
-	mi := &file_placement_proto_msgTypes[84]
+	mi := &file_placement_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6490,7 +6601,7 @@ func (x *FormerCode) String() string {
 func (*FormerCode) ProtoMessage() {}
 
 func (x *FormerCode) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[84]
+	mi := &file_placement_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6503,7 +6614,7 @@ func (x *FormerCode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FormerCode.ProtoReflect.Descriptor instead.
 func (*FormerCode) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{84}
+	return file_placement_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *FormerCode) GetCode() string {
@@ -6540,7 +6651,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_placement_proto_msgTypes[85]
+	mi := &file_placement_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6552,7 +6663,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[85]
+	mi := &file_placement_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6565,7 +6676,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{85}
+	return file_placement_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Restore) GetBackup() []byte {
@@ -6644,7 +6755,7 @@ type Unfinished struct {
 
 func (x *Unfinished) Reset() {
 	*x = Unfinished{}
-	mi := &file_placement_proto_msgTypes[86]
+	mi := &file_placement_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6656,7 +6767,7 @@ func (x *Unfinished) String() string {
 func (*Unfinished) ProtoMessage() {}
 
 func (x *Unfinished) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[86]
+	mi := &file_placement_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6669,7 +6780,7 @@ func (x *Unfinished) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unfinished.ProtoReflect.Descriptor instead.
 func (*Unfinished) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{86}
+	return file_placement_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Unfinished) GetId() []byte {
@@ -6720,7 +6831,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_placement_proto_msgTypes[87]
+	mi := &file_placement_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6732,7 +6843,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[87]
+	mi := &file_placement_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6745,7 +6856,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{87}
+	return file_placement_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Settings) GetLarge() string {
@@ -6839,7 +6950,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_placement_proto_msgTypes[88]
+	mi := &file_placement_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6851,7 +6962,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[88]
+	mi := &file_placement_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6864,7 +6975,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{88}
+	return file_placement_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Revocation) GetRole() string {
@@ -6918,7 +7029,7 @@ type Host struct {
 
 func (x *Host) Reset() {
 	*x = Host{}
-	mi := &file_placement_proto_msgTypes[89]
+	mi := &file_placement_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6930,7 +7041,7 @@ func (x *Host) String() string {
 func (*Host) ProtoMessage() {}
 
 func (x *Host) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[89]
+	mi := &file_placement_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6943,7 +7054,7 @@ func (x *Host) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Host.ProtoReflect.Descriptor instead.
 func (*Host) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{89}
+	return file_placement_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Host) GetId() uint32 {
@@ -7095,7 +7206,7 @@ type Disk struct {
 
 func (x *Disk) Reset() {
 	*x = Disk{}
-	mi := &file_placement_proto_msgTypes[90]
+	mi := &file_placement_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7107,7 +7218,7 @@ func (x *Disk) String() string {
 func (*Disk) ProtoMessage() {}
 
 func (x *Disk) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[90]
+	mi := &file_placement_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7120,7 +7231,7 @@ func (x *Disk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Disk.ProtoReflect.Descriptor instead.
 func (*Disk) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{90}
+	return file_placement_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Disk) GetId() []byte {
@@ -7296,7 +7407,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_placement_proto_msgTypes[91]
+	mi := &file_placement_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7308,7 +7419,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[91]
+	mi := &file_placement_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7321,7 +7432,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{91}
+	return file_placement_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Group) GetDisks() []uint32 {
@@ -7361,7 +7472,7 @@ type Fill struct {
 
 func (x *Fill) Reset() {
 	*x = Fill{}
-	mi := &file_placement_proto_msgTypes[92]
+	mi := &file_placement_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7373,7 +7484,7 @@ func (x *Fill) String() string {
 func (*Fill) ProtoMessage() {}
 
 func (x *Fill) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[92]
+	mi := &file_placement_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7386,7 +7497,7 @@ func (x *Fill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fill.ProtoReflect.Descriptor instead.
 func (*Fill) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{92}
+	return file_placement_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Fill) GetPosition() uint32 {
@@ -7454,7 +7565,7 @@ type Shard struct {
 
 func (x *Shard) Reset() {
 	*x = Shard{}
-	mi := &file_placement_proto_msgTypes[93]
+	mi := &file_placement_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7466,7 +7577,7 @@ func (x *Shard) String() string {
 func (*Shard) ProtoMessage() {}
 
 func (x *Shard) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[93]
+	mi := &file_placement_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7479,7 +7590,7 @@ func (x *Shard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Shard.ProtoReflect.Descriptor instead.
 func (*Shard) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{93}
+	return file_placement_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Shard) GetReplicas() []*Replica {
@@ -7569,7 +7680,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_placement_proto_msgTypes[94]
+	mi := &file_placement_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7581,7 +7692,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[94]
+	mi := &file_placement_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7594,7 +7705,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{94}
+	return file_placement_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Replica) GetId() uint64 {
@@ -7623,7 +7734,7 @@ type EnrollRequest struct {
 
 func (x *EnrollRequest) Reset() {
 	*x = EnrollRequest{}
-	mi := &file_placement_proto_msgTypes[95]
+	mi := &file_placement_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7635,7 +7746,7 @@ func (x *EnrollRequest) String() string {
 func (*EnrollRequest) ProtoMessage() {}
 
 func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[95]
+	mi := &file_placement_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7648,7 +7759,7 @@ func (x *EnrollRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrollRequest.ProtoReflect.Descriptor instead.
 func (*EnrollRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{95}
+	return file_placement_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *EnrollRequest) GetName() string {
@@ -7673,7 +7784,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_placement_proto_msgTypes[96]
+	mi := &file_placement_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7685,7 +7796,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[96]
+	mi := &file_placement_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7698,7 +7809,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{96}
+	return file_placement_proto_rawDescGZIP(), []int{97}
 }
 
 type CertificateReply struct {
@@ -7714,7 +7825,7 @@ type CertificateReply struct {
 
 func (x *CertificateReply) Reset() {
 	*x = CertificateReply{}
-	mi := &file_placement_proto_msgTypes[97]
+	mi := &file_placement_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7726,7 +7837,7 @@ func (x *CertificateReply) String() string {
 func (*CertificateReply) ProtoMessage() {}
 
 func (x *CertificateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[97]
+	mi := &file_placement_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7739,7 +7850,7 @@ func (x *CertificateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateReply.ProtoReflect.Descriptor instead.
 func (*CertificateReply) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{97}
+	return file_placement_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *CertificateReply) GetCertificate() []byte {
@@ -7774,7 +7885,7 @@ type ClearDiskRequest struct {
 
 func (x *ClearDiskRequest) Reset() {
 	*x = ClearDiskRequest{}
-	mi := &file_placement_proto_msgTypes[98]
+	mi := &file_placement_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7786,7 +7897,7 @@ func (x *ClearDiskRequest) String() string {
 func (*ClearDiskRequest) ProtoMessage() {}
 
 func (x *ClearDiskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_placement_proto_msgTypes[98]
+	mi := &file_placement_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7799,7 +7910,7 @@ func (x *ClearDiskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClearDiskRequest.ProtoReflect.Descriptor instead.
 func (*ClearDiskRequest) Descriptor() ([]byte, []int) {
-	return file_placement_proto_rawDescGZIP(), []int{98}
+	return file_placement_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ClearDiskRequest) GetDisk() uint32 {
@@ -8043,7 +8154,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x10partitions_moved\x18\x05 \x01(\bR\x0fpartitionsMoved\x12\x1e\n" +
 	"\n" +
 	"overridden\x18\x06 \x01(\x04R\n" +
-	"overridden\"\xab\t\n" +
+	"overridden\"\xfd\t\n" +
 	"\n" +
 	"DiskReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
@@ -8080,7 +8191,9 @@ const file_placement_proto_rawDesc = "" +
 	"\n" +
 	"bad_blocks\x18  \x01(\x04R\tbadBlocks\x12\x18\n" +
 	"\aoutages\x18! \x01(\x04R\aoutages\x12\x16\n" +
-	"\x06pieces\x18\" \x01(\x04R\x06pieces\x12!\n" +
+	"\x06pieces\x18\" \x01(\x04R\x06pieces\x123\n" +
+	"\acontent\x18F \x03(\v2\x19.ashlar.placement.v1.HeldR\acontent\x12\x1b\n" +
+	"\topen_room\x18G \x01(\x04R\bopenRoom\x12!\n" +
 	"\ffault_stamps\x18# \x01(\tR\vfaultStamps\x12,\n" +
 	"\x12read_latency_nanos\x18- \x01(\x03R\x10readLatencyNanos\x12.\n" +
 	"\x13write_latency_nanos\x18. \x01(\x03R\x11writeLatencyNanos\x12.\n" +
@@ -8096,7 +8209,15 @@ const file_placement_proto_rawDesc = "" +
 	"\runcorrectable\x18\x06 \x01(\x12R\runcorrectable\x12\x19\n" +
 	"\blink_crc\x18\a \x01(\x12R\alinkCrc\x12!\n" +
 	"\fwear_percent\x18\b \x01(\x12R\vwearPercent\x12 \n" +
-	"\vtemperature\x18\t \x01(\x12R\vtemperature\"\x8d\x03\n" +
+	"\vtemperature\x18\t \x01(\x12R\vtemperature\"\xb0\x01\n" +
+	"\x04Held\x12\x14\n" +
+	"\x05table\x18\x01 \x01(\rR\x05table\x12\f\n" +
+	"\x01k\x18\x02 \x01(\rR\x01k\x12\f\n" +
+	"\x01m\x18\x03 \x01(\rR\x01m\x12\x18\n" +
+	"\ajournal\x18\x04 \x01(\bR\ajournal\x12\x16\n" +
+	"\x06pieces\x18\x05 \x01(\x04R\x06pieces\x12!\n" +
+	"\frecord_bytes\x18\x06 \x01(\x04R\vrecordBytes\x12!\n" +
+	"\fstripe_bytes\x18\a \x01(\x04R\vstripeBytes\"\x8d\x03\n" +
 	"\vScrubReport\x12!\n" +
 	"\fperiod_nanos\x18\x01 \x01(\x03R\vperiodNanos\x12&\n" +
 	"\x0flast_unix_nanos\x18\x02 \x01(\x03R\rlastUnixNanos\x12$\n" +
@@ -8558,7 +8679,7 @@ func file_placement_proto_rawDescGZIP() []byte {
 	return file_placement_proto_rawDescData
 }
 
-var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 102)
+var file_placement_proto_msgTypes = make([]protoimpl.MessageInfo, 103)
 var file_placement_proto_goTypes = []any{
 	(*MembersRequest)(nil),             // 0: ashlar.placement.v1.MembersRequest
 	(*MembersReply)(nil),               // 1: ashlar.placement.v1.MembersReply
@@ -8586,87 +8707,88 @@ var file_placement_proto_goTypes = []any{
 	(*JournalReport)(nil),              // 23: ashlar.placement.v1.JournalReport
 	(*DiskReport)(nil),                 // 24: ashlar.placement.v1.DiskReport
 	(*SmartReport)(nil),                // 25: ashlar.placement.v1.SmartReport
-	(*ScrubReport)(nil),                // 26: ashlar.placement.v1.ScrubReport
-	(*HeartbeatReply)(nil),             // 27: ashlar.placement.v1.HeartbeatReply
-	(*WatchRequest)(nil),               // 28: ashlar.placement.v1.WatchRequest
-	(*WatchReply)(nil),                 // 29: ashlar.placement.v1.WatchReply
-	(*MapChange)(nil),                  // 30: ashlar.placement.v1.MapChange
-	(*Splice)(nil),                     // 31: ashlar.placement.v1.Splice
-	(*StatusRequest)(nil),              // 32: ashlar.placement.v1.StatusRequest
-	(*StatusReply)(nil),                // 33: ashlar.placement.v1.StatusReply
-	(*MoveReplicaRequest)(nil),         // 34: ashlar.placement.v1.MoveReplicaRequest
-	(*MoveReplicaReply)(nil),           // 35: ashlar.placement.v1.MoveReplicaReply
-	(*ShardsRequest)(nil),              // 36: ashlar.placement.v1.ShardsRequest
-	(*ShardsReply)(nil),                // 37: ashlar.placement.v1.ShardsReply
-	(*HostsRequest)(nil),               // 38: ashlar.placement.v1.HostsRequest
-	(*HostsReply)(nil),                 // 39: ashlar.placement.v1.HostsReply
-	(*HistoryRequest)(nil),             // 40: ashlar.placement.v1.HistoryRequest
-	(*HistoryReply)(nil),               // 41: ashlar.placement.v1.HistoryReply
-	(*RestoreRequest)(nil),             // 42: ashlar.placement.v1.RestoreRequest
-	(*RestoreReply)(nil),               // 43: ashlar.placement.v1.RestoreReply
-	(*JoinRequest)(nil),                // 44: ashlar.placement.v1.JoinRequest
-	(*JoinReply)(nil),                  // 45: ashlar.placement.v1.JoinReply
-	(*QuorumMember)(nil),               // 46: ashlar.placement.v1.QuorumMember
-	(*ReplaceRequest)(nil),             // 47: ashlar.placement.v1.ReplaceRequest
-	(*ReplaceReply)(nil),               // 48: ashlar.placement.v1.ReplaceReply
-	(*DoubleGroupsRequest)(nil),        // 49: ashlar.placement.v1.DoubleGroupsRequest
-	(*DoubleGroupsReply)(nil),          // 50: ashlar.placement.v1.DoubleGroupsReply
-	(*PlanRequest)(nil),                // 51: ashlar.placement.v1.PlanRequest
-	(*PlanReply)(nil),                  // 52: ashlar.placement.v1.PlanReply
-	(*ApplyRequest)(nil),               // 53: ashlar.placement.v1.ApplyRequest
-	(*ApplyReply)(nil),                 // 54: ashlar.placement.v1.ApplyReply
-	(*DrainRequest)(nil),               // 55: ashlar.placement.v1.DrainRequest
-	(*DrainReply)(nil),                 // 56: ashlar.placement.v1.DrainReply
-	(*RemoveHostRequest)(nil),          // 57: ashlar.placement.v1.RemoveHostRequest
-	(*RemoveHostReply)(nil),            // 58: ashlar.placement.v1.RemoveHostReply
-	(*OkToStopRequest)(nil),            // 59: ashlar.placement.v1.OkToStopRequest
-	(*OkToStopReply)(nil),              // 60: ashlar.placement.v1.OkToStopReply
-	(*MaintainRequest)(nil),            // 61: ashlar.placement.v1.MaintainRequest
-	(*DeclareLostRequest)(nil),         // 62: ashlar.placement.v1.DeclareLostRequest
-	(*SetOutAfterRequest)(nil),         // 63: ashlar.placement.v1.SetOutAfterRequest
-	(*BackedUpRequest)(nil),            // 64: ashlar.placement.v1.BackedUpRequest
-	(*BackedUpReply)(nil),              // 65: ashlar.placement.v1.BackedUpReply
-	(*RecoverShardRequest)(nil),        // 66: ashlar.placement.v1.RecoverShardRequest
-	(*SetClassRequest)(nil),            // 67: ashlar.placement.v1.SetClassRequest
-	(*SetScrubRequest)(nil),            // 68: ashlar.placement.v1.SetScrubRequest
-	(*SetMediumRequest)(nil),           // 69: ashlar.placement.v1.SetMediumRequest
-	(*SetSettingsRequest)(nil),         // 70: ashlar.placement.v1.SetSettingsRequest
-	(*AdoptMapRequest)(nil),            // 71: ashlar.placement.v1.AdoptMapRequest
-	(*HostOrderReply)(nil),             // 72: ashlar.placement.v1.HostOrderReply
-	(*MovesRequest)(nil),               // 73: ashlar.placement.v1.MovesRequest
-	(*MovesReply)(nil),                 // 74: ashlar.placement.v1.MovesReply
-	(*SetMovesRequest)(nil),            // 75: ashlar.placement.v1.SetMovesRequest
-	(*SetMovesReply)(nil),              // 76: ashlar.placement.v1.SetMovesReply
-	(*PingRequest)(nil),                // 77: ashlar.placement.v1.PingRequest
-	(*PingReply)(nil),                  // 78: ashlar.placement.v1.PingReply
-	(*Map)(nil),                        // 79: ashlar.placement.v1.Map
-	(*DiskKeys)(nil),                   // 80: ashlar.placement.v1.DiskKeys
-	(*SetDiskKeysRequest)(nil),         // 81: ashlar.placement.v1.SetDiskKeysRequest
-	(*MapCounters)(nil),                // 82: ashlar.placement.v1.MapCounters
-	(*Table)(nil),                      // 83: ashlar.placement.v1.Table
-	(*FormerCode)(nil),                 // 84: ashlar.placement.v1.FormerCode
-	(*Restore)(nil),                    // 85: ashlar.placement.v1.Restore
-	(*Unfinished)(nil),                 // 86: ashlar.placement.v1.Unfinished
-	(*Settings)(nil),                   // 87: ashlar.placement.v1.Settings
-	(*Revocation)(nil),                 // 88: ashlar.placement.v1.Revocation
-	(*Host)(nil),                       // 89: ashlar.placement.v1.Host
-	(*Disk)(nil),                       // 90: ashlar.placement.v1.Disk
-	(*Group)(nil),                      // 91: ashlar.placement.v1.Group
-	(*Fill)(nil),                       // 92: ashlar.placement.v1.Fill
-	(*Shard)(nil),                      // 93: ashlar.placement.v1.Shard
-	(*Replica)(nil),                    // 94: ashlar.placement.v1.Replica
-	(*EnrollRequest)(nil),              // 95: ashlar.placement.v1.EnrollRequest
-	(*RenewRequest)(nil),               // 96: ashlar.placement.v1.RenewRequest
-	(*CertificateReply)(nil),           // 97: ashlar.placement.v1.CertificateReply
-	(*ClearDiskRequest)(nil),           // 98: ashlar.placement.v1.ClearDiskRequest
-	nil,                                // 99: ashlar.placement.v1.JoinServerRequest.RequestsEntry
-	nil,                                // 100: ashlar.placement.v1.JoinServerReply.CertificatesEntry
-	nil,                                // 101: ashlar.placement.v1.Moves.ListedDisksEntry
+	(*Held)(nil),                       // 26: ashlar.placement.v1.Held
+	(*ScrubReport)(nil),                // 27: ashlar.placement.v1.ScrubReport
+	(*HeartbeatReply)(nil),             // 28: ashlar.placement.v1.HeartbeatReply
+	(*WatchRequest)(nil),               // 29: ashlar.placement.v1.WatchRequest
+	(*WatchReply)(nil),                 // 30: ashlar.placement.v1.WatchReply
+	(*MapChange)(nil),                  // 31: ashlar.placement.v1.MapChange
+	(*Splice)(nil),                     // 32: ashlar.placement.v1.Splice
+	(*StatusRequest)(nil),              // 33: ashlar.placement.v1.StatusRequest
+	(*StatusReply)(nil),                // 34: ashlar.placement.v1.StatusReply
+	(*MoveReplicaRequest)(nil),         // 35: ashlar.placement.v1.MoveReplicaRequest
+	(*MoveReplicaReply)(nil),           // 36: ashlar.placement.v1.MoveReplicaReply
+	(*ShardsRequest)(nil),              // 37: ashlar.placement.v1.ShardsRequest
+	(*ShardsReply)(nil),                // 38: ashlar.placement.v1.ShardsReply
+	(*HostsRequest)(nil),               // 39: ashlar.placement.v1.HostsRequest
+	(*HostsReply)(nil),                 // 40: ashlar.placement.v1.HostsReply
+	(*HistoryRequest)(nil),             // 41: ashlar.placement.v1.HistoryRequest
+	(*HistoryReply)(nil),               // 42: ashlar.placement.v1.HistoryReply
+	(*RestoreRequest)(nil),             // 43: ashlar.placement.v1.RestoreRequest
+	(*RestoreReply)(nil),               // 44: ashlar.placement.v1.RestoreReply
+	(*JoinRequest)(nil),                // 45: ashlar.placement.v1.JoinRequest
+	(*JoinReply)(nil),                  // 46: ashlar.placement.v1.JoinReply
+	(*QuorumMember)(nil),               // 47: ashlar.placement.v1.QuorumMember
+	(*ReplaceRequest)(nil),             // 48: ashlar.placement.v1.ReplaceRequest
+	(*ReplaceReply)(nil),               // 49: ashlar.placement.v1.ReplaceReply
+	(*DoubleGroupsRequest)(nil),        // 50: ashlar.placement.v1.DoubleGroupsRequest
+	(*DoubleGroupsReply)(nil),          // 51: ashlar.placement.v1.DoubleGroupsReply
+	(*PlanRequest)(nil),                // 52: ashlar.placement.v1.PlanRequest
+	(*PlanReply)(nil),                  // 53: ashlar.placement.v1.PlanReply
+	(*ApplyRequest)(nil),               // 54: ashlar.placement.v1.ApplyRequest
+	(*ApplyReply)(nil),                 // 55: ashlar.placement.v1.ApplyReply
+	(*DrainRequest)(nil),               // 56: ashlar.placement.v1.DrainRequest
+	(*DrainReply)(nil),                 // 57: ashlar.placement.v1.DrainReply
+	(*RemoveHostRequest)(nil),          // 58: ashlar.placement.v1.RemoveHostRequest
+	(*RemoveHostReply)(nil),            // 59: ashlar.placement.v1.RemoveHostReply
+	(*OkToStopRequest)(nil),            // 60: ashlar.placement.v1.OkToStopRequest
+	(*OkToStopReply)(nil),              // 61: ashlar.placement.v1.OkToStopReply
+	(*MaintainRequest)(nil),            // 62: ashlar.placement.v1.MaintainRequest
+	(*DeclareLostRequest)(nil),         // 63: ashlar.placement.v1.DeclareLostRequest
+	(*SetOutAfterRequest)(nil),         // 64: ashlar.placement.v1.SetOutAfterRequest
+	(*BackedUpRequest)(nil),            // 65: ashlar.placement.v1.BackedUpRequest
+	(*BackedUpReply)(nil),              // 66: ashlar.placement.v1.BackedUpReply
+	(*RecoverShardRequest)(nil),        // 67: ashlar.placement.v1.RecoverShardRequest
+	(*SetClassRequest)(nil),            // 68: ashlar.placement.v1.SetClassRequest
+	(*SetScrubRequest)(nil),            // 69: ashlar.placement.v1.SetScrubRequest
+	(*SetMediumRequest)(nil),           // 70: ashlar.placement.v1.SetMediumRequest
+	(*SetSettingsRequest)(nil),         // 71: ashlar.placement.v1.SetSettingsRequest
+	(*AdoptMapRequest)(nil),            // 72: ashlar.placement.v1.AdoptMapRequest
+	(*HostOrderReply)(nil),             // 73: ashlar.placement.v1.HostOrderReply
+	(*MovesRequest)(nil),               // 74: ashlar.placement.v1.MovesRequest
+	(*MovesReply)(nil),                 // 75: ashlar.placement.v1.MovesReply
+	(*SetMovesRequest)(nil),            // 76: ashlar.placement.v1.SetMovesRequest
+	(*SetMovesReply)(nil),              // 77: ashlar.placement.v1.SetMovesReply
+	(*PingRequest)(nil),                // 78: ashlar.placement.v1.PingRequest
+	(*PingReply)(nil),                  // 79: ashlar.placement.v1.PingReply
+	(*Map)(nil),                        // 80: ashlar.placement.v1.Map
+	(*DiskKeys)(nil),                   // 81: ashlar.placement.v1.DiskKeys
+	(*SetDiskKeysRequest)(nil),         // 82: ashlar.placement.v1.SetDiskKeysRequest
+	(*MapCounters)(nil),                // 83: ashlar.placement.v1.MapCounters
+	(*Table)(nil),                      // 84: ashlar.placement.v1.Table
+	(*FormerCode)(nil),                 // 85: ashlar.placement.v1.FormerCode
+	(*Restore)(nil),                    // 86: ashlar.placement.v1.Restore
+	(*Unfinished)(nil),                 // 87: ashlar.placement.v1.Unfinished
+	(*Settings)(nil),                   // 88: ashlar.placement.v1.Settings
+	(*Revocation)(nil),                 // 89: ashlar.placement.v1.Revocation
+	(*Host)(nil),                       // 90: ashlar.placement.v1.Host
+	(*Disk)(nil),                       // 91: ashlar.placement.v1.Disk
+	(*Group)(nil),                      // 92: ashlar.placement.v1.Group
+	(*Fill)(nil),                       // 93: ashlar.placement.v1.Fill
+	(*Shard)(nil),                      // 94: ashlar.placement.v1.Shard
+	(*Replica)(nil),                    // 95: ashlar.placement.v1.Replica
+	(*EnrollRequest)(nil),              // 96: ashlar.placement.v1.EnrollRequest
+	(*RenewRequest)(nil),               // 97: ashlar.placement.v1.RenewRequest
+	(*CertificateReply)(nil),           // 98: ashlar.placement.v1.CertificateReply
+	(*ClearDiskRequest)(nil),           // 99: ashlar.placement.v1.ClearDiskRequest
+	nil,                                // 100: ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	nil,                                // 101: ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	nil,                                // 102: ashlar.placement.v1.Moves.ListedDisksEntry
 }
 var file_placement_proto_depIdxs = []int32{
 	2,   // 0: ashlar.placement.v1.MembersReply.members:type_name -> ashlar.placement.v1.MemberState
-	99,  // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
-	100, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
+	100, // 1: ashlar.placement.v1.JoinServerRequest.requests:type_name -> ashlar.placement.v1.JoinServerRequest.RequestsEntry
+	101, // 2: ashlar.placement.v1.JoinServerReply.certificates:type_name -> ashlar.placement.v1.JoinServerReply.CertificatesEntry
 	2,   // 3: ashlar.placement.v1.JoinServerReply.members:type_name -> ashlar.placement.v1.MemberState
 	24,  // 4: ashlar.placement.v1.HeartbeatRequest.disks:type_name -> ashlar.placement.v1.DiskReport
 	19,  // 5: ashlar.placement.v1.HeartbeatRequest.shards:type_name -> ashlar.placement.v1.ShardReport
@@ -8674,136 +8796,137 @@ var file_placement_proto_depIdxs = []int32{
 	12,  // 7: ashlar.placement.v1.HeartbeatRequest.moves:type_name -> ashlar.placement.v1.Moves
 	9,   // 8: ashlar.placement.v1.HeartbeatRequest.service:type_name -> ashlar.placement.v1.Service
 	14,  // 9: ashlar.placement.v1.HeartbeatRequest.check:type_name -> ashlar.placement.v1.Check
-	80,  // 10: ashlar.placement.v1.HeartbeatRequest.keys:type_name -> ashlar.placement.v1.DiskKeys
+	81,  // 10: ashlar.placement.v1.HeartbeatRequest.keys:type_name -> ashlar.placement.v1.DiskKeys
 	11,  // 11: ashlar.placement.v1.Service.certificate:type_name -> ashlar.placement.v1.Term
 	11,  // 12: ashlar.placement.v1.Service.authority:type_name -> ashlar.placement.v1.Term
 	10,  // 13: ashlar.placement.v1.Service.gateway:type_name -> ashlar.placement.v1.GatewayReport
 	11,  // 14: ashlar.placement.v1.GatewayReport.https:type_name -> ashlar.placement.v1.Term
 	17,  // 15: ashlar.placement.v1.Moves.filled:type_name -> ashlar.placement.v1.Filled
 	17,  // 16: ashlar.placement.v1.Moves.compared:type_name -> ashlar.placement.v1.Filled
-	101, // 17: ashlar.placement.v1.Moves.listed_disks:type_name -> ashlar.placement.v1.Moves.ListedDisksEntry
+	102, // 17: ashlar.placement.v1.Moves.listed_disks:type_name -> ashlar.placement.v1.Moves.ListedDisksEntry
 	17,  // 18: ashlar.placement.v1.Check.filled:type_name -> ashlar.placement.v1.Filled
 	15,  // 19: ashlar.placement.v1.Check.stored:type_name -> ashlar.placement.v1.Stored
 	17,  // 20: ashlar.placement.v1.CheckRequest.filled:type_name -> ashlar.placement.v1.Filled
 	23,  // 21: ashlar.placement.v1.ShardReport.journal:type_name -> ashlar.placement.v1.JournalReport
-	26,  // 22: ashlar.placement.v1.DiskReport.scrub:type_name -> ashlar.placement.v1.ScrubReport
+	27,  // 22: ashlar.placement.v1.DiskReport.scrub:type_name -> ashlar.placement.v1.ScrubReport
 	25,  // 23: ashlar.placement.v1.DiskReport.smart:type_name -> ashlar.placement.v1.SmartReport
-	16,  // 24: ashlar.placement.v1.HeartbeatReply.check:type_name -> ashlar.placement.v1.CheckRequest
-	9,   // 25: ashlar.placement.v1.WatchRequest.service:type_name -> ashlar.placement.v1.Service
-	79,  // 26: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
-	30,  // 27: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
-	31,  // 28: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
-	79,  // 29: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
-	46,  // 30: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
-	88,  // 31: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
-	86,  // 32: ashlar.placement.v1.RecoverShardRequest.unfinished:type_name -> ashlar.placement.v1.Unfinished
-	79,  // 33: ashlar.placement.v1.AdoptMapRequest.map:type_name -> ashlar.placement.v1.Map
-	9,   // 34: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
-	9,   // 35: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
-	9,   // 36: ashlar.placement.v1.PingReply.rejected:type_name -> ashlar.placement.v1.Service
-	87,  // 37: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
-	89,  // 38: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
-	90,  // 39: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
-	91,  // 40: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
-	93,  // 41: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
-	85,  // 42: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
-	88,  // 43: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
-	83,  // 44: ashlar.placement.v1.Map.tables:type_name -> ashlar.placement.v1.Table
-	82,  // 45: ashlar.placement.v1.Map.inherited:type_name -> ashlar.placement.v1.MapCounters
-	80,  // 46: ashlar.placement.v1.Map.keys:type_name -> ashlar.placement.v1.DiskKeys
-	80,  // 47: ashlar.placement.v1.SetDiskKeysRequest.keys:type_name -> ashlar.placement.v1.DiskKeys
-	84,  // 48: ashlar.placement.v1.Table.former:type_name -> ashlar.placement.v1.FormerCode
-	86,  // 49: ashlar.placement.v1.Restore.unfinished:type_name -> ashlar.placement.v1.Unfinished
-	92,  // 50: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
-	94,  // 51: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
-	94,  // 52: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
-	97,  // 53: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
-	13,  // 54: ashlar.placement.v1.Moves.ListedDisksEntry.value:type_name -> ashlar.placement.v1.DiskListed
-	8,   // 55: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
-	28,  // 56: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
-	32,  // 57: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
-	77,  // 58: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
-	34,  // 59: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
-	36,  // 60: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
-	38,  // 61: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
-	40,  // 62: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
-	42,  // 63: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
-	44,  // 64: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
-	47,  // 65: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
-	49,  // 66: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
-	51,  // 67: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
-	53,  // 68: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
-	55,  // 69: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
-	57,  // 70: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
-	73,  // 71: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
-	75,  // 72: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
-	95,  // 73: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
-	96,  // 74: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
-	59,  // 75: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
-	61,  // 76: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
-	62,  // 77: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
-	63,  // 78: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
-	64,  // 79: ashlar.placement.v1.Maintenance.BackedUp:input_type -> ashlar.placement.v1.BackedUpRequest
-	20,  // 80: ashlar.placement.v1.Maintenance.AddShards:input_type -> ashlar.placement.v1.AddShardsRequest
-	21,  // 81: ashlar.placement.v1.Maintenance.BeginPartitionMoves:input_type -> ashlar.placement.v1.BeginPartitionMovesRequest
-	66,  // 82: ashlar.placement.v1.Maintenance.RecoverShard:input_type -> ashlar.placement.v1.RecoverShardRequest
-	71,  // 83: ashlar.placement.v1.Maintenance.AdoptMap:input_type -> ashlar.placement.v1.AdoptMapRequest
-	67,  // 84: ashlar.placement.v1.Maintenance.SetClass:input_type -> ashlar.placement.v1.SetClassRequest
-	69,  // 85: ashlar.placement.v1.Maintenance.SetMedium:input_type -> ashlar.placement.v1.SetMediumRequest
-	70,  // 86: ashlar.placement.v1.Maintenance.SetSettings:input_type -> ashlar.placement.v1.SetSettingsRequest
-	22,  // 87: ashlar.placement.v1.Formats.RecordFormats:input_type -> ashlar.placement.v1.RecordFormatsRequest
-	81,  // 88: ashlar.placement.v1.Formats.SetDiskKeys:input_type -> ashlar.placement.v1.SetDiskKeysRequest
-	98,  // 89: ashlar.placement.v1.Disks.ClearDisk:input_type -> ashlar.placement.v1.ClearDiskRequest
-	68,  // 90: ashlar.placement.v1.Disks.SetScrub:input_type -> ashlar.placement.v1.SetScrubRequest
-	0,   // 91: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
-	3,   // 92: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
-	4,   // 93: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
-	6,   // 94: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
-	27,  // 95: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
-	29,  // 96: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
-	33,  // 97: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
-	78,  // 98: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
-	35,  // 99: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
-	37,  // 100: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
-	39,  // 101: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
-	41,  // 102: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
-	43,  // 103: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
-	45,  // 104: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
-	48,  // 105: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
-	50,  // 106: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
-	52,  // 107: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
-	54,  // 108: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
-	56,  // 109: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
-	58,  // 110: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
-	74,  // 111: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
-	76,  // 112: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
-	97,  // 113: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
-	97,  // 114: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
-	60,  // 115: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
-	72,  // 116: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
-	72,  // 117: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
-	72,  // 118: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
-	65,  // 119: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
-	72,  // 120: ashlar.placement.v1.Maintenance.AddShards:output_type -> ashlar.placement.v1.HostOrderReply
-	72,  // 121: ashlar.placement.v1.Maintenance.BeginPartitionMoves:output_type -> ashlar.placement.v1.HostOrderReply
-	72,  // 122: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
-	72,  // 123: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
-	72,  // 124: ashlar.placement.v1.Maintenance.SetClass:output_type -> ashlar.placement.v1.HostOrderReply
-	72,  // 125: ashlar.placement.v1.Maintenance.SetMedium:output_type -> ashlar.placement.v1.HostOrderReply
-	72,  // 126: ashlar.placement.v1.Maintenance.SetSettings:output_type -> ashlar.placement.v1.HostOrderReply
-	72,  // 127: ashlar.placement.v1.Formats.RecordFormats:output_type -> ashlar.placement.v1.HostOrderReply
-	72,  // 128: ashlar.placement.v1.Formats.SetDiskKeys:output_type -> ashlar.placement.v1.HostOrderReply
-	72,  // 129: ashlar.placement.v1.Disks.ClearDisk:output_type -> ashlar.placement.v1.HostOrderReply
-	72,  // 130: ashlar.placement.v1.Disks.SetScrub:output_type -> ashlar.placement.v1.HostOrderReply
-	1,   // 131: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
-	5,   // 132: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
-	5,   // 133: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
-	7,   // 134: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
-	95,  // [95:135] is the sub-list for method output_type
-	55,  // [55:95] is the sub-list for method input_type
-	55,  // [55:55] is the sub-list for extension type_name
-	55,  // [55:55] is the sub-list for extension extendee
-	0,   // [0:55] is the sub-list for field type_name
+	26,  // 24: ashlar.placement.v1.DiskReport.content:type_name -> ashlar.placement.v1.Held
+	16,  // 25: ashlar.placement.v1.HeartbeatReply.check:type_name -> ashlar.placement.v1.CheckRequest
+	9,   // 26: ashlar.placement.v1.WatchRequest.service:type_name -> ashlar.placement.v1.Service
+	80,  // 27: ashlar.placement.v1.WatchReply.map:type_name -> ashlar.placement.v1.Map
+	31,  // 28: ashlar.placement.v1.WatchReply.change:type_name -> ashlar.placement.v1.MapChange
+	32,  // 29: ashlar.placement.v1.MapChange.splices:type_name -> ashlar.placement.v1.Splice
+	80,  // 30: ashlar.placement.v1.RestoreRequest.map:type_name -> ashlar.placement.v1.Map
+	47,  // 31: ashlar.placement.v1.JoinReply.members:type_name -> ashlar.placement.v1.QuorumMember
+	89,  // 32: ashlar.placement.v1.RemoveHostRequest.revoke:type_name -> ashlar.placement.v1.Revocation
+	87,  // 33: ashlar.placement.v1.RecoverShardRequest.unfinished:type_name -> ashlar.placement.v1.Unfinished
+	80,  // 34: ashlar.placement.v1.AdoptMapRequest.map:type_name -> ashlar.placement.v1.Map
+	9,   // 35: ashlar.placement.v1.PingReply.service:type_name -> ashlar.placement.v1.Service
+	9,   // 36: ashlar.placement.v1.PingReply.watchers:type_name -> ashlar.placement.v1.Service
+	9,   // 37: ashlar.placement.v1.PingReply.rejected:type_name -> ashlar.placement.v1.Service
+	88,  // 38: ashlar.placement.v1.Map.settings:type_name -> ashlar.placement.v1.Settings
+	90,  // 39: ashlar.placement.v1.Map.hosts:type_name -> ashlar.placement.v1.Host
+	91,  // 40: ashlar.placement.v1.Map.disks:type_name -> ashlar.placement.v1.Disk
+	92,  // 41: ashlar.placement.v1.Map.groups:type_name -> ashlar.placement.v1.Group
+	94,  // 42: ashlar.placement.v1.Map.shards:type_name -> ashlar.placement.v1.Shard
+	86,  // 43: ashlar.placement.v1.Map.restore:type_name -> ashlar.placement.v1.Restore
+	89,  // 44: ashlar.placement.v1.Map.revoked:type_name -> ashlar.placement.v1.Revocation
+	84,  // 45: ashlar.placement.v1.Map.tables:type_name -> ashlar.placement.v1.Table
+	83,  // 46: ashlar.placement.v1.Map.inherited:type_name -> ashlar.placement.v1.MapCounters
+	81,  // 47: ashlar.placement.v1.Map.keys:type_name -> ashlar.placement.v1.DiskKeys
+	81,  // 48: ashlar.placement.v1.SetDiskKeysRequest.keys:type_name -> ashlar.placement.v1.DiskKeys
+	85,  // 49: ashlar.placement.v1.Table.former:type_name -> ashlar.placement.v1.FormerCode
+	87,  // 50: ashlar.placement.v1.Restore.unfinished:type_name -> ashlar.placement.v1.Unfinished
+	93,  // 51: ashlar.placement.v1.Group.fills:type_name -> ashlar.placement.v1.Fill
+	95,  // 52: ashlar.placement.v1.Shard.replicas:type_name -> ashlar.placement.v1.Replica
+	95,  // 53: ashlar.placement.v1.Shard.leaving:type_name -> ashlar.placement.v1.Replica
+	98,  // 54: ashlar.placement.v1.JoinServerReply.CertificatesEntry.value:type_name -> ashlar.placement.v1.CertificateReply
+	13,  // 55: ashlar.placement.v1.Moves.ListedDisksEntry.value:type_name -> ashlar.placement.v1.DiskListed
+	8,   // 56: ashlar.placement.v1.Placement.Heartbeat:input_type -> ashlar.placement.v1.HeartbeatRequest
+	29,  // 57: ashlar.placement.v1.Placement.Watch:input_type -> ashlar.placement.v1.WatchRequest
+	33,  // 58: ashlar.placement.v1.Placement.Status:input_type -> ashlar.placement.v1.StatusRequest
+	78,  // 59: ashlar.placement.v1.Placement.Ping:input_type -> ashlar.placement.v1.PingRequest
+	35,  // 60: ashlar.placement.v1.Placement.MoveReplica:input_type -> ashlar.placement.v1.MoveReplicaRequest
+	37,  // 61: ashlar.placement.v1.Placement.Shards:input_type -> ashlar.placement.v1.ShardsRequest
+	39,  // 62: ashlar.placement.v1.Placement.Hosts:input_type -> ashlar.placement.v1.HostsRequest
+	41,  // 63: ashlar.placement.v1.Placement.History:input_type -> ashlar.placement.v1.HistoryRequest
+	43,  // 64: ashlar.placement.v1.Placement.Restore:input_type -> ashlar.placement.v1.RestoreRequest
+	45,  // 65: ashlar.placement.v1.Placement.Join:input_type -> ashlar.placement.v1.JoinRequest
+	48,  // 66: ashlar.placement.v1.Placement.Replace:input_type -> ashlar.placement.v1.ReplaceRequest
+	50,  // 67: ashlar.placement.v1.Placement.DoubleGroups:input_type -> ashlar.placement.v1.DoubleGroupsRequest
+	52,  // 68: ashlar.placement.v1.Placement.Plan:input_type -> ashlar.placement.v1.PlanRequest
+	54,  // 69: ashlar.placement.v1.Placement.Apply:input_type -> ashlar.placement.v1.ApplyRequest
+	56,  // 70: ashlar.placement.v1.Placement.Drain:input_type -> ashlar.placement.v1.DrainRequest
+	58,  // 71: ashlar.placement.v1.Placement.RemoveHost:input_type -> ashlar.placement.v1.RemoveHostRequest
+	74,  // 72: ashlar.placement.v1.Placement.Moves:input_type -> ashlar.placement.v1.MovesRequest
+	76,  // 73: ashlar.placement.v1.Placement.SetMoves:input_type -> ashlar.placement.v1.SetMovesRequest
+	96,  // 74: ashlar.placement.v1.Placement.Enroll:input_type -> ashlar.placement.v1.EnrollRequest
+	97,  // 75: ashlar.placement.v1.Placement.Renew:input_type -> ashlar.placement.v1.RenewRequest
+	60,  // 76: ashlar.placement.v1.Maintenance.OkToStop:input_type -> ashlar.placement.v1.OkToStopRequest
+	62,  // 77: ashlar.placement.v1.Maintenance.Maintain:input_type -> ashlar.placement.v1.MaintainRequest
+	63,  // 78: ashlar.placement.v1.Maintenance.DeclareLost:input_type -> ashlar.placement.v1.DeclareLostRequest
+	64,  // 79: ashlar.placement.v1.Maintenance.SetOutAfter:input_type -> ashlar.placement.v1.SetOutAfterRequest
+	65,  // 80: ashlar.placement.v1.Maintenance.BackedUp:input_type -> ashlar.placement.v1.BackedUpRequest
+	20,  // 81: ashlar.placement.v1.Maintenance.AddShards:input_type -> ashlar.placement.v1.AddShardsRequest
+	21,  // 82: ashlar.placement.v1.Maintenance.BeginPartitionMoves:input_type -> ashlar.placement.v1.BeginPartitionMovesRequest
+	67,  // 83: ashlar.placement.v1.Maintenance.RecoverShard:input_type -> ashlar.placement.v1.RecoverShardRequest
+	72,  // 84: ashlar.placement.v1.Maintenance.AdoptMap:input_type -> ashlar.placement.v1.AdoptMapRequest
+	68,  // 85: ashlar.placement.v1.Maintenance.SetClass:input_type -> ashlar.placement.v1.SetClassRequest
+	70,  // 86: ashlar.placement.v1.Maintenance.SetMedium:input_type -> ashlar.placement.v1.SetMediumRequest
+	71,  // 87: ashlar.placement.v1.Maintenance.SetSettings:input_type -> ashlar.placement.v1.SetSettingsRequest
+	22,  // 88: ashlar.placement.v1.Formats.RecordFormats:input_type -> ashlar.placement.v1.RecordFormatsRequest
+	82,  // 89: ashlar.placement.v1.Formats.SetDiskKeys:input_type -> ashlar.placement.v1.SetDiskKeysRequest
+	99,  // 90: ashlar.placement.v1.Disks.ClearDisk:input_type -> ashlar.placement.v1.ClearDiskRequest
+	69,  // 91: ashlar.placement.v1.Disks.SetScrub:input_type -> ashlar.placement.v1.SetScrubRequest
+	0,   // 92: ashlar.placement.v1.Membership.Members:input_type -> ashlar.placement.v1.MembersRequest
+	3,   // 93: ashlar.placement.v1.Membership.AddMember:input_type -> ashlar.placement.v1.AddMemberRequest
+	4,   // 94: ashlar.placement.v1.Membership.RemoveMember:input_type -> ashlar.placement.v1.RemoveMemberRequest
+	6,   // 95: ashlar.placement.v1.Membership.JoinServer:input_type -> ashlar.placement.v1.JoinServerRequest
+	28,  // 96: ashlar.placement.v1.Placement.Heartbeat:output_type -> ashlar.placement.v1.HeartbeatReply
+	30,  // 97: ashlar.placement.v1.Placement.Watch:output_type -> ashlar.placement.v1.WatchReply
+	34,  // 98: ashlar.placement.v1.Placement.Status:output_type -> ashlar.placement.v1.StatusReply
+	79,  // 99: ashlar.placement.v1.Placement.Ping:output_type -> ashlar.placement.v1.PingReply
+	36,  // 100: ashlar.placement.v1.Placement.MoveReplica:output_type -> ashlar.placement.v1.MoveReplicaReply
+	38,  // 101: ashlar.placement.v1.Placement.Shards:output_type -> ashlar.placement.v1.ShardsReply
+	40,  // 102: ashlar.placement.v1.Placement.Hosts:output_type -> ashlar.placement.v1.HostsReply
+	42,  // 103: ashlar.placement.v1.Placement.History:output_type -> ashlar.placement.v1.HistoryReply
+	44,  // 104: ashlar.placement.v1.Placement.Restore:output_type -> ashlar.placement.v1.RestoreReply
+	46,  // 105: ashlar.placement.v1.Placement.Join:output_type -> ashlar.placement.v1.JoinReply
+	49,  // 106: ashlar.placement.v1.Placement.Replace:output_type -> ashlar.placement.v1.ReplaceReply
+	51,  // 107: ashlar.placement.v1.Placement.DoubleGroups:output_type -> ashlar.placement.v1.DoubleGroupsReply
+	53,  // 108: ashlar.placement.v1.Placement.Plan:output_type -> ashlar.placement.v1.PlanReply
+	55,  // 109: ashlar.placement.v1.Placement.Apply:output_type -> ashlar.placement.v1.ApplyReply
+	57,  // 110: ashlar.placement.v1.Placement.Drain:output_type -> ashlar.placement.v1.DrainReply
+	59,  // 111: ashlar.placement.v1.Placement.RemoveHost:output_type -> ashlar.placement.v1.RemoveHostReply
+	75,  // 112: ashlar.placement.v1.Placement.Moves:output_type -> ashlar.placement.v1.MovesReply
+	77,  // 113: ashlar.placement.v1.Placement.SetMoves:output_type -> ashlar.placement.v1.SetMovesReply
+	98,  // 114: ashlar.placement.v1.Placement.Enroll:output_type -> ashlar.placement.v1.CertificateReply
+	98,  // 115: ashlar.placement.v1.Placement.Renew:output_type -> ashlar.placement.v1.CertificateReply
+	61,  // 116: ashlar.placement.v1.Maintenance.OkToStop:output_type -> ashlar.placement.v1.OkToStopReply
+	73,  // 117: ashlar.placement.v1.Maintenance.Maintain:output_type -> ashlar.placement.v1.HostOrderReply
+	73,  // 118: ashlar.placement.v1.Maintenance.DeclareLost:output_type -> ashlar.placement.v1.HostOrderReply
+	73,  // 119: ashlar.placement.v1.Maintenance.SetOutAfter:output_type -> ashlar.placement.v1.HostOrderReply
+	66,  // 120: ashlar.placement.v1.Maintenance.BackedUp:output_type -> ashlar.placement.v1.BackedUpReply
+	73,  // 121: ashlar.placement.v1.Maintenance.AddShards:output_type -> ashlar.placement.v1.HostOrderReply
+	73,  // 122: ashlar.placement.v1.Maintenance.BeginPartitionMoves:output_type -> ashlar.placement.v1.HostOrderReply
+	73,  // 123: ashlar.placement.v1.Maintenance.RecoverShard:output_type -> ashlar.placement.v1.HostOrderReply
+	73,  // 124: ashlar.placement.v1.Maintenance.AdoptMap:output_type -> ashlar.placement.v1.HostOrderReply
+	73,  // 125: ashlar.placement.v1.Maintenance.SetClass:output_type -> ashlar.placement.v1.HostOrderReply
+	73,  // 126: ashlar.placement.v1.Maintenance.SetMedium:output_type -> ashlar.placement.v1.HostOrderReply
+	73,  // 127: ashlar.placement.v1.Maintenance.SetSettings:output_type -> ashlar.placement.v1.HostOrderReply
+	73,  // 128: ashlar.placement.v1.Formats.RecordFormats:output_type -> ashlar.placement.v1.HostOrderReply
+	73,  // 129: ashlar.placement.v1.Formats.SetDiskKeys:output_type -> ashlar.placement.v1.HostOrderReply
+	73,  // 130: ashlar.placement.v1.Disks.ClearDisk:output_type -> ashlar.placement.v1.HostOrderReply
+	73,  // 131: ashlar.placement.v1.Disks.SetScrub:output_type -> ashlar.placement.v1.HostOrderReply
+	1,   // 132: ashlar.placement.v1.Membership.Members:output_type -> ashlar.placement.v1.MembersReply
+	5,   // 133: ashlar.placement.v1.Membership.AddMember:output_type -> ashlar.placement.v1.MembersChanged
+	5,   // 134: ashlar.placement.v1.Membership.RemoveMember:output_type -> ashlar.placement.v1.MembersChanged
+	7,   // 135: ashlar.placement.v1.Membership.JoinServer:output_type -> ashlar.placement.v1.JoinServerReply
+	96,  // [96:136] is the sub-list for method output_type
+	56,  // [56:96] is the sub-list for method input_type
+	56,  // [56:56] is the sub-list for extension type_name
+	56,  // [56:56] is the sub-list for extension extendee
+	0,   // [0:56] is the sub-list for field type_name
 }
 
 func init() { file_placement_proto_init() }
@@ -8812,15 +8935,15 @@ func file_placement_proto_init() {
 		return
 	}
 	file_placement_proto_msgTypes[24].OneofWrappers = []any{}
-	file_placement_proto_msgTypes[42].OneofWrappers = []any{}
-	file_placement_proto_msgTypes[75].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[43].OneofWrappers = []any{}
+	file_placement_proto_msgTypes[76].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_placement_proto_rawDesc), len(file_placement_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   102,
+			NumMessages:   103,
 			NumExtensions: 0,
 			NumServices:   5,
 		},

@@ -26,6 +26,14 @@ func (c *Console) capacityPage(r *http.Request) (any, error) {
 	return trend{h.Trend(st, c.Clock())}, err
 }
 
+// Classes are the trend of STANDARD, and the others.
+func (t trend) Classes() (all []trend) {
+	for _, one := range t.All() {
+		all = append(all, trend{one})
+	}
+	return all
+}
+
 // rowsOfTrend is how many samples the table has.
 const rowsOfTrend = 20
 

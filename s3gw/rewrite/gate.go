@@ -181,7 +181,11 @@ func hasSpace(st *health.Status, to topology.Class, small bool, raw uint64) erro
 	}
 	writable, free := int64(capacity.IntactBytes()), int64(capacity.IntactBytes()+capacity.ReclaimableBytes)
 	usable := free / int64(max(100-capacity.UsedPercent, 1)) * 100
-	if int64(raw)/int64(code.Pieces())*int64(code.K) >= max(free-usable/reserveShare, writable-usable/writableReserveShare) {
+	needed := int64(raw) / int64(code.Pieces()) * int64(code.K)
+	if capacity.RawPerByte > 0 { // the free space is for the content that the class has
+		needed = int64(float64(raw) / capacity.RawPerByte)
+	}
+	if needed >= max(free-usable/reserveShare, writable-usable/writableReserveShare) {
 		return waitError("class " + to.Name + " needs free space; the old pieces are freed after trash-grace")
 	}
 	return nil

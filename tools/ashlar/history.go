@@ -14,8 +14,8 @@ func roomCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "capacity",
 		Aliases: []string{"room"},
-		Short:   "Show past usage, and when the cluster will be full",
-		Long: `Show past usage, and when the cluster will be full.
+		Short:   "Show past usage, and when each storage class will be full",
+		Long: `Show past usage, and when each storage class will be full.
 
 The placement quorum keeps samples of the last year, the newest an hour apart. A few are
 printed; --json has all.`,

@@ -215,7 +215,7 @@ func (w *world) check() {
 	}
 	safe := w.safeDisks(m, &st, drained)
 	pull := w.doubtPull(safe)
-	doubts := append(w.doubtStatus(m, &st), pull...)
+	doubts := slices.Concat(w.doubtStatus(m, &st), w.doubtFreeSpace(m, &st), pull)
 	w.mu.Unlock()
 	w.age(doubts)
 	for _, d := range safe {

@@ -39,6 +39,7 @@ type disk struct {
 	sorted   []segment.Key // nil after a change
 	used     int64
 	sequence uint64
+	counted  contentAt
 	// appended has the last record of each key that a real log was given. Bad blocks can bring one back.
 	appended map[segment.Key]*segment.Record
 	// badCells has the cell of a piece that cannot be read until the piece is written again.
@@ -342,7 +343,7 @@ func (d *disk) report(capacity, segmentSize int64) placement.Disk {
 	}
 	free := uint32((capacity - used) / segmentSize)
 	r := placement.Disk{
-		ID: d.id, Name: d.name, CapacityBytes: uint64(capacity), UsedBytes: uint64(used), Sequence: d.sequence,
+		ID: d.id, Name: d.name, CapacityBytes: uint64(capacity), UsedBytes: uint64(used), Sequence: d.sequence, Content: d.content(),
 		FreeSegments: free, Room: health.DiskRoom{Segments: free, SegmentBytes: uint64(segmentSize)},
 	}
 	if d.log != nil && d.log.real != nil {
