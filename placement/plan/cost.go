@@ -36,25 +36,25 @@ func (c Cost) Took() time.Duration { return time.Duration(c.Seconds * float64(ti
 // cost adds up what changes take.
 func cost(m *topology.Map, f health.Facts, changes []layout.Change) Cost {
 	c := Cost{Seats: len(changes), BudgetBytes: Budget(m)}
-	sizes := positionSizes(m, f)
-	gets, zoneGets := map[topology.DiskNum]int{}, map[string]int{}
+	sizeOf := changeSizes(m, f)
+	gets, zoneGets := map[topology.DiskNum]int64{}, map[string]int64{}
 	traffic := NewTraffic(m)
 	traffic.Stored = f.Stored
 	for _, ch := range changes {
-		bytes := sizes[ch.From].Bytes
+		size := sizeOf(ch)
+		bytes := size.Bytes
 		c.Bytes += bytes
-		gets[ch.From]--
-		gets[ch.To]++
+		gets[ch.From] -= int64(bytes)
+		gets[ch.To] += int64(bytes)
 		// A replaced disk has no zone any more.
 		if from, to := m.Zone(ch.From), m.Zone(ch.To); from != to && from != "" {
 			c.BetweenZones += bytes
-			zoneGets[from]--
-			zoneGets[to]++
+			zoneGets[from] -= int64(bytes)
+			zoneGets[to] += int64(bytes)
 		}
-		traffic.AddWork(ch, sizes[ch.From])
+		traffic.AddWork(ch, size)
 	}
-	mean := c.Bytes / uint64(max(c.Seats, 1))
-	c.Least, c.LeastBetweenZones = positive(gets)*mean, positive(zoneGets)*mean
+	c.Least, c.LeastBetweenZones = positive(gets), positive(zoneGets)
 	if last := traffic.Time(IdleRates(m)); last.Took > 0 {
 		c.BudgetBytes, c.Seconds, c.Limit = m.MoveBudget(last.Host), seconds(last.Took+startAndEnd), last.What
 	}
@@ -75,7 +75,16 @@ func costWithFills(m *topology.Map, f health.Facts, changes []layout.Change) *Co
 	return &c
 }
 
-// positionSizes returns what each disk holds for one position. One that reports nothing counts as an average one.
+// changeSizes returns a function that says what a change moves.
+func changeSizes(m *topology.Map, f health.Facts) func(layout.Change) health.Work {
+	if sizes := health.NewPositionSizes(m, f); sizes != nil {
+		return func(c layout.Change) health.Work { return sizes.Of(c.Group, c.Position, c.From) }
+	}
+	sizes := positionSizes(m, f)
+	return func(c layout.Change) health.Work { return sizes[c.From] }
+}
+
+// positionSizes is for hosts of version 6. It returns what each disk holds for one position. One that reports nothing counts as an average one.
 func positionSizes(m *topology.Map, f health.Facts) []health.Work {
 	divide := func(w health.Work, by int) health.Work {
 		n := uint64(max(by, 1))
@@ -97,7 +106,7 @@ func positionSizes(m *topology.Map, f health.Facts) []health.Work {
 	return sizes
 }
 
-func positive[K comparable](counts map[K]int) (sum uint64) {
+func positive[K comparable](counts map[K]int64) (sum uint64) {
 	for _, n := range counts {
 		sum += uint64(max(n, 0))
 	}

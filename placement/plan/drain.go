@@ -14,6 +14,8 @@ import (
 type Drain struct {
 	Disks    []string `json:"disks"`
 	Survives Change   `json:"survives"`
+	// During is as in Plan.
+	During *health.Survival `json:"survives_during,omitempty"`
 	Cost
 	// UsableBytes is the capacity before and after the drain.
 	UsableBytes Usable `json:"usable_bytes"`
@@ -45,6 +47,7 @@ func Empty(m *topology.Map, f health.Facts, disks []topology.DiskNum) Drain {
 	after = with(after, changes)
 	d.Cost = cost(m, f, changes)
 	d.UsableBytes, d.Survives = compare(m, after, f)
+	d.UsableBytes, d.During = d.UsableBytes.forContent(m, after, f), d.Survives.during(m, after, changes)
 	d.Less = d.Survives.Less()
 	d.fullest(m, f, changes)
 	left := 0

@@ -12,7 +12,7 @@
 //
 // Package health evaluates what a cluster survives and can store, as if every disk that is not
 // marked out were online and empty, and every position filled. So the states before and after a
-// plan differ only in what it does. Bytes are estimates: all positions of a disk count the same.
+// plan differ only in what it does. Bytes are estimates: like positions of a disk count the same.
 package plan
 
 import (
@@ -38,6 +38,8 @@ type Plan struct {
 	// UsableBytes and Survives have the values before and after the plan.
 	UsableBytes Usable `json:"usable_bytes"`
 	Survives    Change `json:"survives"`
+	// During is what the cluster survives until the move ends; nil unless that is less than before and after.
+	During *health.Survival `json:"survives_during,omitempty"`
 	Cost
 	// Limits are the zones whose disks fill first, after the plan; none if they all fill alike.
 	Limits []string `json:"limiting_zones,omitempty"`
@@ -111,6 +113,7 @@ func Make(m *topology.Map, f health.Facts) (Plan, error) {
 		some = some || m.TableCount() > 1 && gains(compare(m.View(t), after.View(t), f))
 	}
 	p.Nothing = p.ID != "" && p.TwinsAfter >= p.Twins && !some && len(layout.Check(after)) >= len(layout.Check(m))
+	p.UsableBytes, p.During = p.UsableBytes.forContent(m, after, f), p.Survives.during(m, after, p.Changes)
 	return p, nil
 }
 
@@ -164,7 +167,29 @@ func with(m *topology.Map, changes []layout.Change) *topology.Map {
 	return after
 }
 
-// compare says what both maps can store and survive.
+// forContent replaces the capacity for whole stripes by that for what is stored, if anything is.
+func (u Usable) forContent(m, after *topology.Map, f health.Facts) Usable {
+	now, known := health.UsableForContent(m, f)
+	if !known {
+		return u
+	}
+	then, _ := health.UsableForContent(after, f)
+	return Usable{now, then}
+}
+
+// during returns what the cluster survives during changes, or nil if Now or After says as much.
+func (c Change) during(m, after *topology.Map, changes []layout.Change) *health.Survival {
+	if len(changes) == 0 {
+		return nil
+	}
+	ends := c.Now.Worst(c.After)
+	if least := ends.Worst(health.DuringMove(m, after)); least != ends {
+		return &least
+	}
+	return nil
+}
+
+// compare says what both maps can store in whole stripes, and survive.
 func compare(m, after *topology.Map, f health.Facts) (u Usable, c Change) {
 	u.Now, c.Now = health.Potential(m, f)
 	u.After, c.After = health.Potential(after, f)

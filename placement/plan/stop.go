@@ -51,7 +51,7 @@ func Stopping(m *topology.Map, f health.Facts, hosts, members []string) (Stop, e
 	}
 	w := after.Worst
 	because(f.Outdated, "the cluster map is outdated: run `ashlar recover`")
-	because(w.Unreadable > 0, "%d of %d placement groups would be unreadable", w.Unreadable, len(m.Groups))
+	because(w.Unreadable+w.Split > 0, "%d of %d placement groups would be unreadable", w.Unreadable+w.Split, len(m.Groups))
 	because(w.NoMajority > 0, "%d of %d metadata shards would have no majority", w.NoMajority, len(m.Shards))
 	because(w.Unwritable > 0, "too few disks would be left to accept PUTs")
 	because(now.UnreadableStripes > 0, "some objects are unreadable already")

@@ -73,7 +73,9 @@ func eachTable(m *topology.Map, places []layout.Disk, pinned layout.Pinned,
 	places = slices.Clone(places)
 	for t := range m.TableCount() {
 		first := ashlar.GroupID(t * m.TableLen())
-		changes, err := reassign(choose(m, t, places), Table(m.View(t)), func(g ashlar.GroupID, position int) bool { return pinned(first+g, position) })
+		disks, rows := choose(m, t, places), Table(m.View(t))
+		changes, err := reassign(disks, rows, func(g ashlar.GroupID, position int) bool { return pinned(first+g, position) })
+		changes = layout.KeepNearby(m, disks, rows, changes)
 		if err != nil && len(m.Tables) > 0 {
 			err = ashlar.E("placement: reseat", "", ashlar.KindOf(err), errors.New(describe(m.Table(t))+": "+Reason(err)))
 		}

@@ -122,6 +122,7 @@ func picture(d plan.Drain) string {
 	}
 	row("usable", ashlar.FormatSize(d.UsableBytes.Now), ashlar.FormatSize(d.UsableBytes.After))
 	row("survives", Survives(d.Survives.Now), Survives(d.Survives.After))
+	renderDuring(&b, d.During)
 	RenderCost(&b, d.Cost)
 	fmt.Fprintf(&b, "  fullest    %s will be %d %% full\n", d.Fullest, d.FullestPercent)
 	return b.String()

@@ -80,6 +80,7 @@ func renderRebalancing(out io.Writer, p plan.Plan) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
+	renderDuring(out, p.During)
 	RenderCost(out, p.Cost)
 	if p.Twins > p.TwinsAfter {
 		fmt.Fprintf(out, "  Doubled placement groups move apart, so that more disks share a rebuild: %d share their disks now, %d afterwards.\n", p.Twins, p.TwinsAfter)
@@ -92,6 +93,12 @@ func renderRebalancing(out io.Writer, p plan.Plan) error {
 	}
 	renderFilling(out, p.Filling)
 	return nil
+}
+
+func renderDuring(out io.Writer, survives *health.Survival) {
+	if survives != nil {
+		fmt.Fprintf(out, "  Until the move ends, the cluster survives less: %s.\n", Survives(*survives))
+	}
 }
 
 // RenderCost prints what moves, and for how long.
