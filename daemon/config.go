@@ -27,6 +27,9 @@ type Config struct {
 	Rack string `toml:"rack"`
 	// Machine names the physical machine, if several hosts may run on it. They count as one.
 	Machine string `toml:"machine"`
+	// AssumeSeparateHardware keeps the host from reporting its kernel and the drives below its disks. It then
+	// counts as a machine, and each disk as a drive.
+	AssumeSeparateHardware bool `toml:"assume-separate-hardware,omitempty"`
 	// Dir holds the metadata replicas and the disks' indexes: on an SSD.
 	Dir string `toml:"dir"`
 	// Listen is the host:port for bytes (HTTP/1.1), ListenRPC the one for small

@@ -11,6 +11,8 @@ import (
 type Mount struct {
 	// Point is where it is mounted, and Type is "ext4" or the like.
 	Point, Type string
+	// Source is what was mounted, such as /dev/sda1.
+	Source string
 	// Domain is the same for all that fail together: bind mounts, the subvolumes of one Btrfs,
 	// and the datasets of one ZFS pool. It may differ after a reboot.
 	Domain string
@@ -31,7 +33,7 @@ func MountOf(root fs.FS, path string) (m Mount, err error) {
 		if len(point) < len(m.Point) || !strings.HasPrefix(path+"/", strings.TrimSuffix(point, "/")+"/") {
 			continue
 		}
-		m = Mount{Point: point, Type: f[dash+1], Domain: f[2], Options: strings.Split(f[5]+","+f[dash+3], ",")}
+		m = Mount{Point: point, Type: f[dash+1], Source: octal(f[dash+2]), Domain: f[2], Options: strings.Split(f[5]+","+f[dash+3], ",")}
 		if m.Type == "zfs" {
 			m.Domain, _, _ = strings.Cut(f[dash+2], "/")
 		}

@@ -156,7 +156,7 @@ func (c *container) linkHome() error {
 	return setup.SyncDir(c.home)
 }
 
-// chooseDrives takes one path of each file system, because two would fail together.
+// chooseDrives takes one path of each drive, because two would fail together.
 func (c *container) chooseDrives(mounted []string) error {
 	files := []string{filepath.Join(c.home, diskmgr.DiskFile)}
 	var diskless []string
@@ -169,7 +169,7 @@ func (c *container) chooseDrives(mounted []string) error {
 			return err
 		}
 		disks := filepath.Join(path, "disks")
-		if !setup.Exists(diskmgr.FileOf(disks)) && (dir.Path == c.home || dir.Sibling(files) != "") {
+		if !setup.Exists(diskmgr.FileOf(disks)) && (dir.Path == c.home || dir.Sibling(files) != "" || len(diskmgr.OnSameDrive(dir.Path, files)) > 0) {
 			continue
 		}
 		if err := makeWritable(disks); err != nil {
@@ -184,7 +184,7 @@ func (c *container) chooseDrives(mounted []string) error {
 		return path == c.home || slices.Contains(c.drives, filepath.Join(path, "disks"))
 	})
 	if len(unused) > 0 && len(mounted) > 0 {
-		c.Say("Warning: Ashlar uses one path of each mounted file system, so these stay empty and add no redundancy: %s.", strings.Join(unused, ", "))
+		c.Say("Warning: Ashlar uses one path of each mounted file system and drive, so these stay empty and add no redundancy: %s.", strings.Join(unused, ", "))
 	}
 	if len(diskless) > 0 {
 		c.Say("Warning: only the first start creates disks, so these paths hold no objects and add no redundancy: %s. "+

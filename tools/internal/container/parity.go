@@ -26,7 +26,7 @@ func (e *environment) raiseParity(plan *setup.Plan, disks int) error {
 	parity, variable := e.parityAsked()
 	switch {
 	case disks < 2*int(parity):
-		return invalid("%s needs %d disks, and the store would have %d, because paths on one file system are one disk. "+
+		return invalid("%s needs %d disks, and the store would have %d, because paths on one file system or drive are one disk. "+
 			"Mount each path from a drive of its own, or remove the variable", variable, 2*parity, disks)
 	case plan.Large.M >= parity:
 	case e.cluster != nil || e.code != ashlar.Code{}:

@@ -11,6 +11,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/statedir"
 	"ashlar/diskmgr"
+	"ashlar/tools/internal/disks/drives"
 	"ashlar/tools/internal/setup"
 )
 
@@ -31,6 +32,9 @@ func (c *container) createInDirectories(paths []string) error {
 		}
 		if other := dir.Sibling(files); other != "" {
 			return invalid("%s and %s are on one file system, which is one disk: mount only one of them", other, path)
+		}
+		if other := drives.SharedWith(dir.File(), files); other != "" {
+			return invalid("%s: mount only one of them", drives.OneDrive(dir.File(), other))
 		}
 		dirs, files = append(dirs, dir), append(files, dir.File())
 	}

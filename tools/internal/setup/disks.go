@@ -77,6 +77,12 @@ func (r *Installer) ChooseDisks(ctx context.Context, cluster ashlar.ClusterID) (
 	}
 	// A disk that may hold data needs a name or a pattern. "auto" matches every disk, and is neither.
 	chosen, _ := diskmgr.Places(slices.DeleteFunc(slices.Clone(r.Options.Disks), func(p string) bool { return p == diskmgr.Auto }))
+	var taken []string
+	for _, f := range found {
+		if f.State == diskmgr.Ours {
+			taken = append(taken, f.Device.Path)
+		}
+	}
 	table, labelled := ui.NewTable(r.Out), false
 	table.Line("DEVICE\tSIZE\tMODEL\tSERIAL\tSTATE")
 	for _, f := range found {
@@ -102,6 +108,14 @@ func (r *Installer) ChooseDisks(ctx context.Context, cluster ashlar.ClusterID) (
 				state = "not used: it " + why + "; name it with --disk"
 				break
 			}
+			if other := drives.SharedWith(d.Path, taken); other != "" {
+				if slices.ContainsFunc(paths, func(path string) bool { return named[path] && leadsHere(path) }) {
+					return 0, denied("%s: name only one of them", drives.OneDrive(d.Path, other))
+				}
+				state = "not used: " + drives.OneDrive(d.Path, other)
+				break
+			}
+			taken = append(taken, d.Path)
 			if why != "" {
 				state = "will be overwritten; it " + why
 			}

@@ -40,7 +40,7 @@ func (c *Claim) claim(ctx context.Context, q Cluster, path, name string) (id ash
 	if err := c.checkContent(examine(ctx, path, q.Map().Cluster)); err != nil {
 		return id, err
 	}
-	file, err := c.prepare(path)
+	file, err := c.prepare(ctx, q.Map().Cluster, path)
 	if err != nil {
 		return id, err
 	}

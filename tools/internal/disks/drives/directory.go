@@ -1,6 +1,7 @@
 package drives
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -35,12 +36,12 @@ func Missing(path string) bool {
 }
 
 // prepare gives a directory that the operator has named its disk file, and returns what to claim.
-func (c *Claim) prepare(path string) (string, error) {
+func (c *Claim) prepare(ctx context.Context, cluster ashlar.ClusterID, path string) (string, error) {
 	file := diskmgr.FileOf(path)
 	if !diskmgr.InDirectory(file) && c.Directory != (DirectoryOptions{}) {
 		return "", ashlar.E("disk claim", path, ashlar.Invalid, errors.New("--capacity and --accept-no-flush are for directories"))
 	} else if !diskmgr.InDirectory(file) {
-		return path, nil
+		return path, c.checkOwnDrive(ctx, cluster, path)
 	}
 	dir, err := diskmgr.StatDirectory(filepath.Dir(file))
 	if err != nil {
@@ -52,6 +53,9 @@ func (c *Claim) prepare(path string) (string, error) {
 	}
 	if other := dir.Sibling(slices.DeleteFunc(places, Missing)); other != "" {
 		return "", ashlar.E("disk claim", path, ashlar.Denied, fmt.Errorf("its file system already has the disk in %s, and both would fail together: `ashlar disk grow` enlarges that one", other))
+	}
+	if err := c.checkOwnDrive(ctx, cluster, path); err != nil {
+		return "", err
 	}
 	if _, err := c.Directory.Check(dir); err != nil {
 		return "", err

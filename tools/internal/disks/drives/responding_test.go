@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ashlar"
 	"ashlar/daemon"
 	"ashlar/diskmgr"
 	"ashlar/internal/timedpath"
@@ -32,7 +33,7 @@ func whileOverdue(t *testing.T, test func(t *testing.T, h Host, slow string)) {
 func TestATimeoutDoesNotAllowASecondDiskOnAFileSystem(t *testing.T) {
 	whileOverdue(t, func(t *testing.T, h Host, slow string) {
 		for _, second := range []string{t.TempDir(), "/proc"} { // the slow path may be a link to another file system
-			_, err := (&Claim{Host: h}).prepare(second)
+			_, err := (&Claim{Host: h}).prepare(t.Context(), ashlar.ClusterID{}, second)
 			if !errors.Is(err, timedpath.ErrNoResponse) || !Missing(filepath.Join(second, diskmgr.DiskFile)) {
 				t.Errorf("a disk in %s while %s hangs: %v", second, slow, err)
 			}
