@@ -46,6 +46,9 @@ func (m *Meta) nearbyFollower(opts meta.Options, shard ashlar.ShardID) ashlar.Ho
 	if !tm.Supports(topology.Level6) || int(shard) >= len(tm.Shards) || len(tm.Shards[shard].Replicas) < topology.ShardReplicas {
 		return 0
 	}
+	if tm.ReplicasShareMachine(int(shard)) { // only the leader knows how far the journal is
+		return 0
+	}
 	if isInZone(tm, m.likelyLeader(tm, shard), zone) {
 		return 0
 	}

@@ -60,7 +60,10 @@
 // it lacks, except at a follower without a leader. Changes alone recover nothing, so responses also wait for a
 // journal's first checkpoint, but for at most two seconds.
 //
-// In both cases the trash is freed only when the journal has the deletion (trash.go). Otherwise a
+// The same holds for a shard with two replicas on one machine. It keeps no witness, because any heartbeat can end
+// that condition, before the witness is deleted. So a recovery cannot prove that it lacks nothing.
+//
+// In all cases the trash is freed only when the journal has the deletion (trash.go). Otherwise a
 // recovery would bring back an object whose pieces are gone.
 //
 // # Full disks

@@ -1,8 +1,8 @@
 package replica
 
 // A leader's term (Tenure) is what the journal on the data disks (daemon/meta/journal) needs of a replica. This
-// file also has the rules by which responses wait for that journal. A shard with fewer than three voters shows
-// no state before the journal has it. On other shards, only calls with meta.Options.Journaled wait.
+// file also has the rules by which responses wait for that journal. A shard with fewer than three voters, or with two
+// on one machine, shows no state before the journal has it. On other shards, only calls with meta.Options.Journaled wait.
 
 import (
 	"bytes"
@@ -258,7 +258,7 @@ func (h *Host) synchronous(opts meta.Options, r *replica) bool {
 	conf := r.conf.Load().conf
 	outgoing := len(conf.GetVotersOutgoing())
 	few := len(conf.GetVoters()) < topology.ShardReplicas || outgoing > 0 && outgoing < topology.ShardReplicas
-	return (few || opts.Journaled) && opts.Import.IsZero()
+	return (few || opts.Journaled || h.newest.Load().ReplicasShareMachine(int(r.shard))) && opts.Import.IsZero()
 }
 
 // ContinuesJournal says that an earlier session has begun the journal since the last restore.
