@@ -169,9 +169,11 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 	}
 	var where string
 	var shared bool
+	var below topology.Drives
 	var file os.FileInfo
 	if err == nil { // otherwise each could wait for a file system that hangs
 		where, shared = diskmgr.SlotOf(s.path), sharesVolume(s.path, d.cfg.Dir)
+		below = d.drivesOf(s.path)
 		file, _ = timedpath.Stat(s.path) // without it, searches read the label
 	}
 	s.mu.Lock()
@@ -194,7 +196,7 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 		s.last.CapacityBytes = 0 // steadyCapacity would hide a small growth
 	}
 	s.disk, s.wal, s.reason, s.missed, s.lost = disk, wal, "", false, wal.Lost()
-	s.opened, s.drive = disk, placehealth.Drive{Serial: disk.Label().Serial, Slot: where, Path: s.path, Medium: topology.MediumSSD, SharesStateVolume: shared}
+	s.opened, s.drive = disk, placehealth.Drive{Serial: disk.Label().Serial, Slot: where, Path: s.path, Medium: topology.MediumSSD, SharesStateVolume: shared, Below: below}
 	if disk.Label().Rotating || d.cfg.ModelHardDisks {
 		s.drive.Medium = topology.MediumHDD
 	}
@@ -434,6 +436,7 @@ func (d *disks) scrubbed(id ashlar.DiskID) placehealth.DiskScrub {
 	return placehealth.DiskScrub{
 		Period: st.Period, Last: st.Last, Due: st.Due, Oldest: st.Oldest, Bytes: st.Bytes,
 		Waiting: st.Waiting, Repaired: st.Repaired, Unread: st.Unread, Hurried: st.Hurried, Percent: st.Percent,
+		Verifying: st.Verifying, Unverified: st.Unverified,
 	}
 }
 

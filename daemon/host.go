@@ -233,6 +233,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 		h.wg.Go(func() { h.state.Run(run) })
 	}
 	self := health.Service{Role: string(secure.RoleStorage), Name: h.cfg.Name, Version: metrics.Release(opt.Version), Machine: h.cfg.Machine}
+	self.Kernel, self.StateDrives = h.hardware()
 	if h.place, err = placement.New(placement.Config{Members: h.cfg.Placement, Log: h.log, Identity: identity, Service: self, Dial: h.machine.Placement}); err != nil {
 		return err
 	}
@@ -255,7 +256,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	pieces := piece.NewStore(h.place.Map)
 	h.scrub = scrub.New(scrub.Config{
 		Dir: filepath.Join(h.cfg.Dir, "scrub"), Period: time.Duration(h.cfg.ScrubPeriod), BytesPerSecond: h.cfg.ScrubBytes,
-		AtOnce: h.cfg.SpinDown, Report: h.missed, Log: h.log,
+		AtOnce: h.cfg.SpinDown, Report: h.missed, Log: h.log, Spend: h.spendOnRebuild, Verified: h.place.BeatNow,
 		PollPause: func(d time.Duration) time.Duration { return ashlar.PollPause(run, d) },
 	})
 	h.scrub.SetCommands(scrubCommands(m))

@@ -43,6 +43,9 @@ type Machine struct {
 	LogOptions func(*segment.Options)
 	// Volume reports how full the volume of Config.Dir is. Nil: it never fills.
 	Volume func() health.Volume
+	// Kernel and StateDrives are reported as in health.Service.
+	Kernel      string
+	StateDrives topology.Drives
 }
 
 // DiskLog is what a host needs of the log on a disk.

@@ -91,16 +91,27 @@ func (e *rebuildBeats) quick(m *topology.Map, piecesLeft, queued uint64) bool {
 	return e.beats <= quickBeats
 }
 
-// rebuildTargets returns the disks that receive the pieces of a rebuild.
-func rebuildTargets(m *topology.Map) map[ashlar.DiskID]bool {
-	targets := map[ashlar.DiskID]bool{}
+// rebuildTargets returns the disks that receive the pieces of a rebuild, with the groups of those pieces.
+func rebuildTargets(m *topology.Map) map[ashlar.DiskID]topology.GroupSet {
+	groups := map[topology.DiskNum][]int{}
 	for n := range m.Groups {
 		g := &m.Groups[n]
 		for _, f := range g.Fills {
 			if !m.Live(f.From) {
-				targets[m.Disks[g.Disks[f.Position]].ID] = true
+				groups[g.Disks[f.Position]] = append(groups[g.Disks[f.Position]], n)
 			}
 		}
 	}
+	targets := map[ashlar.DiskID]topology.GroupSet{}
+	for n, of := range groups {
+		targets[m.Disks[n].ID] = m.GroupSetOf(of...)
+	}
 	return targets
+}
+
+// spendOnRebuild waits until the budget of rebuilds allows so many bytes, or ctx ends.
+func (h *Host) spendOnRebuild(ctx context.Context, bytes int) {
+	if q := h.repairs.Load(); q != nil {
+		_ = q.Spend(ctx, bytes, false) // the caller looks at ctx
+	}
 }

@@ -192,12 +192,17 @@ func redundancy(ch chan<- prometheus.Metric, m *topology.Map, st *health.Status)
 		parity := leastParity(m.Table(t))
 		intact, leftMax = min(intact, parity), max(leftMax, parity)
 	}
-	intactDesc.Send(ch, float64(intact))
 	for _, c := range st.Classes {
 		large, small := m.Table(int(c.Table)), m.Table(int(c.SmallTable))
 		classDisksDesc.Send(ch, float64(c.PiecesSurviveDisks), c.Name)
-		classIntactDesc.Send(ch, float64(min(leastParity(large), leastParity(small))), c.Name)
+		whole := min(leastParity(large), leastParity(small))
+		if c.WholeSurvivesDrives != nil {
+			whole = min(whole, *c.WholeSurvivesDrives)
+		}
+		classIntactDesc.Send(ch, float64(whole), c.Name)
+		intact = min(intact, whole)
 	}
+	intactDesc.Send(ch, float64(intact))
 	for left := -1; left <= leftMax; left++ {
 		groupsDesc.Send(ch, float64(st.GroupsByLosses[left]), strconv.Itoa(left))
 	}

@@ -51,7 +51,7 @@ func TestCommandsAmongOtherEvents(t *testing.T) {
 				case event == 4:
 					s.Hurry(d.ID)
 				default:
-					s.SetRebuilding(map[ashlar.DiskID]bool{d.ID: r.IntN(2) == 0})
+					s.SetRebuilding([]rebuilding{{d.ID: "1/2"}, {}}[r.IntN(2)])
 				}
 				send()
 				if readAfter(time.Duration(1+r.IntN(3000))*time.Millisecond) > before && !command.PausedUntil.IsZero() {

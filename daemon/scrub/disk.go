@@ -141,7 +141,7 @@ func earlier(a, b time.Time) time.Time {
 // endPass ends a pass and begins the next one, at the time it is due or now if
 // that is over.
 func (d *disk) endPass(now time.Time) {
-	found, began := d.pos.Now, d.pos.Pass
+	found, began, verified := d.pos.Now, d.pos.Pass, d.pos.Verifying
 	d.pos.endPass(now, d.cfg.Period)
 	if d.pos.Hurried {
 		d.endHurry(began, now)
@@ -150,6 +150,9 @@ func (d *disk) endPass(now time.Time) {
 		"unread segments", found.Unread, "waiting", len(d.pos.Waiting))
 	d.publish()
 	d.save()
+	if verified && d.cfg.Verified != nil {
+		d.cfg.Verified()
+	}
 }
 
 // segment verifies one segment and takes care of what it finds. False means
@@ -157,7 +160,11 @@ func (d *disk) endPass(now time.Time) {
 func (d *disk) segment(ctx context.Context, i int) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	rep, err := d.disk.Log.VerifyPaced(ctx, i, func(n int) {
+	class := ashlar.IOScrub
+	if d.servesRebuild() {
+		class = ashlar.IORepair
+	}
+	rep, err := d.disk.Log.VerifyPaced(ashlar.WithIOClass(ctx, class), i, func(n int) {
 		if d.pace(ctx, n); !d.well() {
 			cancel()
 		}
@@ -199,6 +206,11 @@ func (d *disk) gaveUp(i int, err error) bool {
 
 // pace waits until the budget allows n more bytes.
 func (d *disk) pace(ctx context.Context, n int) {
+	if d.cfg.Spend != nil && d.servesRebuild() {
+		d.cfg.Spend(ctx, n)
+		d.free = time.Time{}
+		return
+	}
 	if now := d.cfg.clock.now(); d.free.After(now) {
 		d.cfg.clock.wait(ctx, d.free)
 	} else {
@@ -360,5 +372,6 @@ func (d *disk) publish() {
 		Period: d.cfg.Period, Last: p.Last, Due: p.Pass.Add(d.cfg.Period), Oldest: p.oldest(), Bytes: p.Bytes,
 		Waiting: uint64(len(p.Waiting)), Repaired: p.Now.Repaired + p.Before.Repaired, Unread: p.Now.Unread + p.Before.Unread,
 		Hurried: p.Hurried, Percent: d.percent(),
+		Verifying: p.Verifying || p.Rebuilt, Unverified: p.VerifyingGroups.Union(p.RebuiltGroups),
 	})
 }

@@ -84,7 +84,7 @@ func (d *disk) percent() uint32 {
 
 // endHurry follows the end of a hurried pass that began at that time.
 func (d *disk) endHurry(began, now time.Time) {
-	d.pos.Hurried = false
+	d.pos.Hurried, d.pos.Verifying, d.pos.VerifyingGroups = false, false, ""
 	d.rested = now.Add(min(max(now.Sub(began), d.rest()), d.cfg.Period/2))
 	if !d.cfg.AtOnce { // otherwise the last segment would wait for two periods
 		d.pos.Pass = now.UTC().Round(0)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/placement/topology"
 	"ashlar/segment"
 )
 
@@ -39,6 +40,11 @@ type position struct {
 	HurriedFrom uint64 `json:"hurried_from,omitempty"`
 	// Rebuilt says that a hurried pass is due when the disk's rebuild ends.
 	Rebuilt bool `json:"rebuilt,omitempty"`
+	// Verifying says that the pass under way is such a one.
+	Verifying bool `json:"verifying,omitempty"`
+	// The groups of the rebuilt pieces, for each of the two passes. Versions 1 to 6 record none.
+	RebuiltGroups   topology.GroupSet `json:"rebuilt_groups,omitempty"`
+	VerifyingGroups topology.GroupSet `json:"verifying_groups,omitempty"`
 	// Requested is that of the last Command whose pass has begun.
 	Requested time.Time `json:"requested,omitzero"`
 	// Read says when each part of the disk was last read to its end, zero for

@@ -44,6 +44,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/stripe"
+	"ashlar/placement/topology"
 	"ashlar/segment"
 )
 
@@ -99,6 +100,10 @@ type Config struct {
 	Period time.Duration
 	// BytesPerSecond bounds what is read of each disk. Zero means DefaultBytesPerSecond.
 	BytesPerSecond int64
+	// Spend, if set, waits for the budget of rebuilds. That replaces BytesPerSecond in the pass after a rebuild.
+	Spend func(ctx context.Context, bytes int)
+	// Verified, if set, is told of the end of that pass. It must not block.
+	Verified func()
 	// AtOnce reads a disk at the start of each period, and leaves it alone for the rest.
 	AtOnce bool
 	// Report is told of every piece that is not what was written, and may be
@@ -129,6 +134,9 @@ type Status struct {
 	// Hurried says that a pass runs at full speed. Percent is how far that has come.
 	Hurried bool
 	Percent uint32
+	// Verifying says that no pass has read all pieces of a rebuild yet. Unverified has their groups.
+	Verifying  bool
+	Unverified topology.GroupSet
 }
 
 // Scrubber looks after the disks of one host. It is safe for concurrent use.
@@ -140,7 +148,7 @@ type Scrubber struct {
 		disks  map[ashlar.DiskID]*runner
 		closed bool
 
-		rebuilding map[ashlar.DiskID]bool // nil until it is known
+		rebuilding map[ashlar.DiskID]topology.GroupSet // nil until it is known
 		commands   map[ashlar.DiskID]Command
 	}
 }
@@ -217,7 +225,7 @@ func (s *Scrubber) Status(id ashlar.DiskID) (Status, bool) {
 	if r == nil {
 		return Status{}, false
 	}
-	return *r.d.status.Load(), true
+	return r.d.currentStatus(), true
 }
 
 // Close ends the scrub of all disks.

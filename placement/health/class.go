@@ -28,6 +28,8 @@ type ClassStatus struct {
 	Reads Survival `json:"survives_reads"`
 	// PiecesSurviveDisks is as in Status, for the objects of this class. Only the leader's metrics use it.
 	PiecesSurviveDisks int `json:"-"`
+	// WholeSurvivesDrives is that figure when nothing is missing. It is nil unless disks share a drive.
+	WholeSurvivesDrives *int `json:"-"`
 	// UsableBytes and Room are as in Status. Classes on the same disks compete for them. SmallRoom
 	// is for small objects that have their own placement groups.
 	UsableBytes uint64 `json:"usable_bytes"`

@@ -76,6 +76,7 @@ const (
 	ShardsMissing     = "SHARDS_MISSING"
 	KeyringMismatch   = "KEYRING_MISMATCH"
 	HostsShareMachine = "HOSTS_SHARE_MACHINE"
+	DisksShareDrive   = "DISKS_SHARE_DRIVE"
 
 	RecoveryUnfinished = "RECOVERY_UNFINISHED"
 	ProvisionFailed    = "PROVISION_FAILED"
@@ -141,6 +142,7 @@ func Names() []string {
 		Full,
 		WritesRefused,
 		HostsShareMachine,
+		DisksShareDrive,
 		LayoutBroken,
 		QuorumDegraded,
 		QuorumNearFull,
@@ -190,7 +192,7 @@ const fullPercent = 95
 const perCodeMax = 8
 
 // raise lists every code that holds, gravest first.
-func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared []machine, linesMax int) []Code {
+func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared sharing, linesMax int) []Code {
 	r := &raiser{m: walked.m, walked: walked, f: f, st: st, seats: t, out: []Code{}, linesMax: linesMax}
 	r.tooOld() // the cause of what follows
 	r.waitingForSpace()
@@ -221,7 +223,8 @@ func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared []machine, l
 	r.scrubs()
 	r.pausedScrubs()
 	r.replicas()
-	r.machines(shared)
+	r.machines(shared.machines)
+	r.sharedDrives(shared.drives)
 	r.tables()
 	r.gateways()
 	r.diskKeys()

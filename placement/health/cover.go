@@ -18,13 +18,15 @@ type cover[K comparable] struct {
 	sets []pieceSet
 }
 
-func (c *cover[K]) add(k K, piece int) {
+func (c *cover[K]) add(k K, piece int) { c.addAll(k, 1<<piece) }
+
+func (c *cover[K]) addAll(k K, pieces pieceSet) {
 	i := slices.Index(c.of, k)
 	if i < 0 {
 		i = len(c.of)
 		c.of, c.sets = append(c.of, k), append(c.sets, 0)
 	}
-	c.sets[i] |= 1 << piece
+	c.sets[i] |= pieces
 }
 
 // most returns the greatest n for which any n of the sets have at most left pieces

@@ -8,7 +8,8 @@
 //
 //	HEALTHY               nothing is missing
 //	HEALTHY, repairing    pieces move with full redundancy, a few arrived late, or
-//	                      hosts still ask whether any are missing, or compare their disks with the shards
+//	                      hosts still ask whether any are missing, compare their disks with the shards,
+//	                      or verify a rebuild
 //	NEARFULL              nothing is missing, but soon PUTs will be refused
 //	DEGRADED              something is missing or being rebuilt; further losses are survivable
 //	FULL                  PUTs are refused because disks are full; what is stored is
@@ -27,8 +28,9 @@
 // filled needs the disk before and its own; if these are on two hosts, a short search
 // finds the worst choice. Two things are taken off: a disk in doubt, which came back without what it
 // had stored, counts as holding nothing, and the worst stripe that waits for repair
-// counts with the pieces that it has. Hosts that share a machine count as one, and a disk that
-// shares its volume with a metadata replica takes that with it; see shared.go.
+// counts with the pieces that it has. Hosts that share a machine count as one (shared.go). So do disks
+// that share a drive, which takes its metadata replicas with it (drives.go). Rebuilt pieces count once they
+// are verified (verifying.go).
 package health
 
 import (
@@ -114,6 +116,8 @@ type Status struct {
 	Journal *Journals `json:"journal,omitempty"`
 	// Moves is nil if no piece is on its way to another disk.
 	Moves *Progress `json:"moves,omitempty"`
+	// Verifying is nil if all rebuilt pieces have been read back.
+	Verifying *Verifying `json:"verifying,omitempty"`
 	// Versions says which services run which build, the most common first. Who does not
 	// answer is not in it.
 	Versions []Version `json:"versions,omitempty"`

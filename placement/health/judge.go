@@ -32,7 +32,7 @@ func (walked *WalkedMap) status(f Facts, linesMax int) Status {
 	}
 	countTree(m, f, t, &st)
 	st.Scrub, st.Journal = scrub(m, f), journals(f.Journals)
-	var shared []machine // those that cost the cluster its tolerance of a host failure
+	var shared sharing
 	if !st.Formed {
 		st.Verdict = Unavailable
 		st.promiseNothing()
@@ -43,12 +43,19 @@ func (walked *WalkedMap) status(f Facts, linesMax int) Status {
 			c.atRisk = c.atRisk || f.RepairSurvives.Disks <= 0
 			c.unhealed = c.unhealed || !f.RoutineRepairs
 		}
-		st.PiecesSurviveDisks = c.reads.Disks
+		drives := findDrives(m, f)
+		wholeDrives := c.countDrives(m, f, drives)
+		if costsTolerance(m, wholeDrives) {
+			shared.drives = drives.shared()
+		}
+		c.countUnverified(m, f, drives)
+		st.PiecesSurviveDisks, st.Verifying = c.reads.Disks, verifying(m, f)
 		pieces := slices.Clone(c.tables)
-		c.countStateVolumes(m, f)
-		shared = c.countMachines(m, f)
+		c.countStateVolumes(m, f, drives)
+		shared.machines = c.countMachines(m, f, drives)
 		st.Reads, st.Writes, st.Worst, st.GroupsByLosses = c.reads, c.writes, c.worst, c.byLosses
 		st.judgeClasses(m, f, t, c.tables, pieces)
+		st.noteWholeDrives(wholeDrives)
 		st.Moves = t.progress(m, f)
 		st.ShardsUnconfirmed = unconfirmedShards(m, f)
 		whole := !c.unhealed && st.ShardsUnconfirmed == 0 && !slices.ContainsFunc(m.Hosts, func(h topology.Host) bool { return t.missed(m, h) })
@@ -60,7 +67,7 @@ func (walked *WalkedMap) status(f Facts, linesMax int) Status {
 		st.promiseNothing()
 	}
 	st.Codes = raise(walked, f, t, &st, shared, linesMax)
-	st.followCodes()
+	st.followCodes(shared)
 	if !f.Heard {
 		return st.WithoutQuorum()
 	}
@@ -81,18 +88,18 @@ func verdict(st *Status, rebuilt, atRisk, stateDirFull bool) Verdict {
 		return Degraded
 	case st.Room.near():
 		return IsNearFull
-	case st.RepairPieces > 0 || st.HostsChecking > 0 || len(st.HostsComparing) > 0 || st.CheckPending || st.CheckError != "" || st.Moves != nil:
+	case st.RepairPieces > 0 || st.HostsChecking > 0 || len(st.HostsComparing) > 0 || st.CheckPending || st.CheckError != "" || st.Moves != nil || st.Verifying != nil:
 		return Repairing
 	}
 	return Healthy
 }
 
 // followCodes lowers the status for the problems that the pieces and replicas do not show.
-func (st *Status) followCodes() {
+func (st *Status) followCodes(shared sharing) {
 	switch {
 	case st.noGatewayHasKeys():
 		st.Verdict = Unavailable
-	case st.raises(ServiceTooOld, StateDirFull, KeyringMismatch, NoGateway, SecretFileProblem, KeysNotOnDisks, RootKeysDiffer, HostsShareMachine, RecoveryUnfinished, SiteNoPrimary, SiteNotJoined, EventQueueFull) && slices.Contains([]Verdict{Healthy, Repairing, IsNearFull}, st.Verdict):
+	case (shared.degrades() || st.raises(ServiceTooOld, StateDirFull, KeyringMismatch, NoGateway, SecretFileProblem, KeysNotOnDisks, RootKeysDiffer, RecoveryUnfinished, SiteNoPrimary, SiteNotJoined, EventQueueFull)) && slices.Contains([]Verdict{Healthy, Repairing, IsNearFull}, st.Verdict):
 		st.Verdict = Degraded
 	}
 }

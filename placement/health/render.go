@@ -90,6 +90,9 @@ func (st Status) Lines() (lines []Line) {
 	if p := st.Moves; p != nil {
 		line(p.label(), "%s", p)
 	}
+	if st.Verifying != nil && !st.rebuilds() {
+		line("Verifying", "%s", st.Verifying)
+	}
 	if st.RepairPieces > 0 {
 		line("Activity", "%s to repair", plural(int(st.RepairPieces), "piece"))
 	}
@@ -240,8 +243,11 @@ func (st Status) survivesNow() string {
 	if n := st.Worst.Edge; n > 0 {
 		return fmt.Sprintf("%s: %d of %s cannot lose one more piece", st.survives(st.Reads), n, plural(st.Groups, "group"))
 	}
-	if st.Moves != nil && len(st.Moves.Rebuilding) > 0 {
+	if st.rebuilds() {
 		return st.survives(st.Reads) + ", until the rebuild is done"
+	}
+	if st.Verifying != nil {
+		return st.survives(st.Reads) + ", until the rebuild is verified"
 	}
 	if st.RepairPieces > 0 && st.Reads.Disks > 0 {
 		when := "once"
@@ -253,6 +259,8 @@ func (st Status) survivesNow() string {
 	}
 	return st.survives(st.Reads)
 }
+
+func (st Status) rebuilds() bool { return st.Moves != nil && len(st.Moves.Rebuilding) > 0 }
 
 // survives puts a Survival into words.
 func (st Status) survives(s Survival) string {

@@ -2,43 +2,68 @@ package health
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"ashlar"
 	"ashlar/placement/topology"
 )
 
-// Some things fail together although the map lists them separately: hosts on one machine, and a disk
-// on the volume of its host's metadata. Only configuration tells that hosts share a machine. A dev
-// cluster deliberately runs all of its hosts on one, and containers hide theirs.
+// Hosts on one machine fail together although the map lists them separately. Containers show that by their kernel.
+// Of virtual machines, only the configuration tells.
 
 // machine is a physical machine with the online hosts that run on it.
 type machine struct {
+	// name is empty unless several of the hosts are configured with it.
 	name  string
 	hosts []*topology.Host
 }
 
-// sharedMachines returns the machines that run several hosts, by name.
-func sharedMachines(m *topology.Map, f Facts) (shared []machine) {
-	machineOf := map[string]string{}
+// sharing is the shared hardware that costs the cluster failure tolerance.
+type sharing struct {
+	machines []machine
+	drives   map[topology.DiskNum][]topology.DiskNum
+}
+
+// degrades reports whether hosts are on a named machine that they should not share. A store that was built on one
+// kernel or drive lacks nothing, like a single server: it has a warning, and a figure that is true.
+func (s sharing) degrades() bool {
+	return slices.ContainsFunc(s.machines, func(on machine) bool { return on.name != "" })
+}
+
+// storageServices returns what the hosts report about themselves, by name.
+func storageServices(f Facts) map[string]Service {
+	all := map[string]Service{}
 	for _, s := range f.Services {
-		if s.Role == "storage" && s.Machine != "" {
-			machineOf[s.Name] = s.Machine
+		if s.Role == "storage" {
+			all[s.Name] = s
 		}
 	}
-	hostsOn := map[string][]*topology.Host{}
+	return all
+}
+
+// sharedMachines returns the machines that run several hosts, in the order of the hosts.
+func sharedMachines(m *topology.Map, f Facts) (shared []machine) {
+	type sign struct{ name, kernel string }
+	services, first, hosts := storageServices(f), map[sign]int{}, joined[int]{}
+	names := map[int]string{}
 	for i, h := range m.Hosts {
-		if name := machineOf[h.Name]; name != "" && h.State == topology.HostUp {
-			hostsOn[name] = append(hostsOn[name], &m.Hosts[i])
+		for _, s := range []sign{{name: services[h.Name].Machine}, {kernel: services[h.Name].Kernel}} {
+			switch other, seen := first[s]; {
+			case s == sign{} || h.State != topology.HostUp:
+			case seen:
+				hosts.join(other, i)
+				names[i] = cmp.Or(names[i], s.name)
+			default:
+				first[s] = i
+			}
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(hostsOn)) {
-		if len(hostsOn[name]) > 1 {
-			shared = append(shared, machine{name, hostsOn[name]})
-		}
+	byRoot := make([]machine, len(m.Hosts))
+	for i := range m.Hosts {
+		on := &byRoot[hosts.root(i)]
+		on.name, on.hosts = cmp.Or(on.name, names[i]), append(on.hosts, &m.Hosts[i])
 	}
-	return shared
+	return slices.DeleteFunc(byRoot, func(on machine) bool { return len(on.hosts) < 2 })
 }
 
 // asOneHost returns the map in which the first host of each machine has all its disks and replicas.
@@ -65,12 +90,14 @@ func asOneHost(m *topology.Map, machines []machine) *topology.Map {
 
 // countMachines counts hosts that share a machine as one. It returns those machines if the cluster
 // would survive the loss of a host without them, and does not with them.
-func (c *census) countMachines(m *topology.Map, f Facts) []machine {
+func (c *census) countMachines(m *topology.Map, f Facts, d drives) []machine {
 	shared := sharedMachines(m, f)
 	if len(shared) == 0 {
 		return nil
 	}
-	apart, together := c.reads, count(asOneHost(m, shared), f)
+	merged := asOneHost(m, shared)
+	apart, together := c.reads, count(merged, f)
+	together.countUnverified(merged, f, d)
 	c.reads, c.writes = c.reads.Worst(together.reads), c.writes.Worst(together.writes)
 	for t := range c.tables {
 		c.tables[t] = c.tables[t].Worst(together.tables[t])
@@ -92,34 +119,13 @@ func (r *raiser) machines(shared []machine) {
 		for _, h := range on.hosts {
 			names = append(names, h.Name)
 		}
+		if on.name == "" { // a boot id would be no subject for a mute
+			r.add(HostsShareMachine, names[0], "move hosts to machines of their own, or give each machine's hosts the same `machine` (ASHLAR_RACK), then ashlar plan; to accept it: ashlar alert mute --for 52w "+HostsShareMachine+" "+names[0],
+				"%s run on one kernel, and count as one host. The loss of one machine can stop the cluster.", list(names))
+			continue
+		}
 		r.add(HostsShareMachine, on.name, "move hosts to machines of their own (in the Helm chart: spread.nodes=required), then ashlar plan",
 			"%s run on the machine %s, and count as one host. The loss of one machine can stop the cluster.", list(names), on.name)
 	}
 	r.more(HostsShareMachine, len(shared), "machine")
-}
-
-// countStateVolumes counts the loss of a disk on the volume of a metadata replica as the loss of that
-// replica too. A shard with one replica is left out: it depends on that volume wherever the disks are.
-func (c *census) countStateVolumes(m *topology.Map, f Facts) {
-	sharing := map[ashlar.HostID]bool{}
-	for n, d := range f.Disks {
-		if d.Drive.SharesStateVolume && m.Live(n) {
-			sharing[m.Disks[n].Host] = true
-		}
-	}
-	if len(sharing) == 0 {
-		return
-	}
-	for i := range m.Shards {
-		sh, exposed := standingOf(m, f, i), 0
-		for _, r := range sh.current {
-			exposed += one(sharing[r.Host])
-		}
-		if spare := sh.spare(); sh.voters > 1 && exposed > spare {
-			c.reads.Disks, c.writes.Disks = min(c.reads.Disks, spare), min(c.writes.Disks, spare)
-			for t := range c.tables {
-				c.tables[t].Disks = min(c.tables[t].Disks, spare)
-			}
-		}
-	}
 }

@@ -199,7 +199,7 @@ groups:
             that you have paused do not cause this alert.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarrepairstalled
       - alert: AshlarDiskAttention
-        expr: max without (instance) (ashlar_health{code=~"DISK_REPLACE|DISK_SMART|DISK_LOST_DATA|DISK_SET_BACK|DEVICE_REFUSED",severity!=""}) > 0
+        expr: max without (instance) (ashlar_health{code=~"DISK_REPLACE|DISK_SMART|DISK_LOST_DATA|DISK_SET_BACK|DEVICE_REFUSED|DISKS_SHARE_DRIVE",severity!=""}) > 0
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -207,8 +207,8 @@ groups:
           description: A drive needs attention. If it lost data or was set back, redundancy is reduced until the rebuild ends.
           remedy: >-
             A drive is ready to be replaced, reports a SMART problem, has lost acknowledged writes, or was set back
-            to an earlier state. The alert also fires if the daemon cannot use a configured drive. `ashlar status`
-            shows the cause. Pull a disk only when the status says that it is safe to pull. See
+            to an earlier state. The alert also fires if the daemon cannot use a configured drive, or if disks share
+            one. `ashlar status` shows the cause. Pull a disk only when the status says that it is safe to pull. See
             docs/tasks/disks.md#replace-a-failed-disk.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlardiskattention
       - alert: AshlarDiskFaulty

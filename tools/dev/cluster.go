@@ -601,7 +601,7 @@ func hostConfig(cfg *Config, spec hostSpec, members []string, bytes, rpc string)
 	h := daemon.Config{
 		Name: spec.Name, Zone: spec.Zone, Rack: spec.Name, Dir: filepath.Join(cfg.hostDir(spec.Name), "state"),
 		Listen: bytes, ListenRPC: rpc, Placement: members, BufferBytes: devparams.HostBufferBytes, MetadataCache: cfg.MetadataCache,
-		ClaimBlank: true, FaultDir: cfg.faultDir(), NoReadCache: !cfg.ReadCache, ModelHardDisks: cfg.HardDisks,
+		AssumeSeparateHardware: true, ClaimBlank: true, FaultDir: cfg.faultDir(), NoReadCache: !cfg.ReadCache, ModelHardDisks: cfg.HardDisks,
 	}
 	switch {
 	case cfg.StripeBytes == 0 && !cfg.SetupDefaults:

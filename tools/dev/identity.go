@@ -45,8 +45,8 @@ func (c *Config) usesTLS() bool {
 // tlsOff is the line that lets a service start without a certificate.
 const tlsOff = `tls-mode = "off"`
 
-// needsTLSOff is false for an Options.Program of version 6 or earlier, which rejects that line.
-func needsTLSOff(ctx context.Context, program string) bool {
+// isRecent is false for an Options.Program of version 6 or earlier, which rejects that line and other new keys.
+func isRecent(ctx context.Context, program string) bool {
 	if program == "" {
 		return true
 	}

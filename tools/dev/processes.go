@@ -28,8 +28,8 @@ type Processes struct {
 	identity *wire.Identity   // nil: in the clear
 	tls      string           // the address with TLS of the first gateway, or empty
 	console  string           // the address of its console, or empty
-	// waivesTLS says that the services' files need the line tlsOff.
-	waivesTLS bool
+	// recent is the result of isRecent. waivesTLS says that the services' files need the line tlsOff.
+	recent, waivesTLS bool
 
 	closed bool // under mu
 }
@@ -42,7 +42,8 @@ func StartProcesses(ctx context.Context, cfg Config, opt Options) (*Processes, e
 		return nil, err
 	}
 	p := &Processes{base: base{cfg: cfg, st: st, specs: cfg.layout()}, super: newSupervisor(opt.Log, opt.Program)}
-	p.waivesTLS = !cfg.usesTLS() && needsTLSOff(ctx, opt.Program)
+	p.recent = isRecent(ctx, opt.Program)
+	p.waivesTLS = !cfg.usesTLS() && p.recent
 	if opt.Isolate {
 		if err := p.isolate(); err != nil {
 			return nil, err

@@ -35,7 +35,7 @@ func TestSetupDefaultsNameOnlyTheKeysOfSetup(t *testing.T) {
 		cluster, _ := table["new-cluster"].(map[string]any)
 		for _, key := range slices.AppendSeq(slices.Collect(maps.Keys(table)), maps.Keys(cluster)) {
 			inTemplate := regexp.MustCompile(`(?m)^(` + key + ` =|\[` + key + `\])`).Match(template)
-			if !inTemplate && !slices.Contains(strings.Fields("rack claim-blank fault-dir"), key) {
+			if !inTemplate && !slices.Contains(strings.Fields("rack assume-separate-hardware claim-blank fault-dir"), key) {
 				t.Errorf("%s.toml has %s, which setup does not write", service, key)
 			}
 		}

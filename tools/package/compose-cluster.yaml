@@ -1,6 +1,7 @@
 # A cluster of three containers; see docs/start/container-cluster.md. It survives the loss of one container or
-# volume, but not of the machine. Put the secrets into a file .env beside this one, and keep a copy
-# of it: objects cannot be read without the cluster secret.
+# volume, but not of the machine or of the drive with the volumes, and the status warns of both.
+# Put the secrets into a file .env beside this one, and keep a copy of it: objects cannot be read without
+# the cluster secret.
 #
 #   printf 'ASHLAR_SECRET_KEY=%s\nASHLAR_CLUSTER_SECRET=%s\n' $(openssl rand -hex 20) $(openssl rand -hex 20) > .env
 #   docker compose build

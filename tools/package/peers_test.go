@@ -88,7 +88,7 @@ func (p *peers) add(n int) {
 		i := len(p.stores)
 		p.stores = append(p.stores, newStore(p.t, p.bundle).with(fmt.Sprint("ASHLAR_NAME=store-", i), fmt.Sprint("ASHLAR_ZONE=zone-", i%3), "ASHLAR_CAPACITY=3GiB",
 			"ASHLAR_PROVISION_FILE=/etc/store.yaml", "APP_SECRET=the-secret-of-app",
-			"ASHLAR_CLUSTER_SECRET="+strings.Repeat("s", 32), "ASHLAR_PROBE_LISTEN=:7300", "ASHLAR_METRICS=true", `ASHLAR_DAEMON_CONFIG=missing-after = "3s"`))
+			"ASHLAR_CLUSTER_SECRET="+strings.Repeat("s", 32), "ASHLAR_PROBE_LISTEN=:7300", "ASHLAR_METRICS=true", "ASHLAR_DAEMON_CONFIG=missing-after = '3s'\nassume-separate-hardware = true"))
 	}
 }
 

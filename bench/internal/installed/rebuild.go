@@ -137,7 +137,7 @@ func (s *side) ashlarVictim() victim {
 		},
 		degraded: func(ctx context.Context) (bool, error) {
 			st, err := s.ashlarStatus(ctx)
-			return st.Health != "HEALTHY" || st.Moves != nil, err
+			return st.Health != "HEALTHY" && st.Verifying == nil || st.Moves != nil, err
 		},
 	}
 }

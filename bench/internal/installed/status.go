@@ -13,8 +13,10 @@ import (
 type status struct {
 	Health string `json:"verdict"`
 	// Moves is nil unless pieces are rebuilt or moved.
-	Moves   *struct{} `json:"moves"`
-	Classes []struct {
+	Moves *struct{} `json:"moves"`
+	// Verifying is nil unless rebuilt pieces wait to be read back. That is no part of a measured rebuild.
+	Verifying *struct{} `json:"verifying"`
+	Classes   []struct {
 		SmallMax int64 `json:"small_max_bytes"`
 	} `json:"classes"`
 	Capacity struct {

@@ -126,6 +126,7 @@ func newServer(t *testing.T, name string, disks int) *server {
 			case "daemon":
 				var cfg daemon.Config
 				_, _ = settings.Read(path, &cfg)
+				cfg.AssumeSeparateHardware = true
 				h, err := daemon.Start(ctx, cfg, daemon.Options{References: func(m meta.Store) daemon.References { return store.NewReferences(m) }})
 				if err != nil {
 					return err

@@ -559,8 +559,8 @@ tests:
               description: A drive needs attention. If it lost data or was set back, redundancy is reduced until the rebuild ends.
               remedy: >-
                 A drive is ready to be replaced, reports a SMART problem, has lost acknowledged writes, or was set back
-                to an earlier state. The alert also fires if the daemon cannot use a configured drive. `ashlar status`
-                shows the cause. Pull a disk only when the status says that it is safe to pull. See
+                to an earlier state. The alert also fires if the daemon cannot use a configured drive, or if disks share
+                one. `ashlar status` shows the cause. Pull a disk only when the status says that it is safe to pull. See
                 docs/tasks/disks.md#replace-a-failed-disk.
               runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlardiskattention
   - name: one gateway that cannot replicate raises an alert without any lag

@@ -93,7 +93,7 @@ func (r *Report) Render(out io.Writer) error {
 		w.Line("  This is %s.", r.AsOf)
 	}
 	for _, l := range r.status.Lines() {
-		if slices.Contains([]string{"Survives now", "Rebuilding", "Moving", "Scrub"}, l.Label) {
+		if slices.Contains([]string{"Survives now", "Rebuilding", "Moving", "Verifying", "Scrub"}, l.Label) {
 			w.Line("  %-14s %s", l.Label, l.Text)
 		}
 	}

@@ -125,8 +125,11 @@ func (h *hardDisks) replace(poll time.Duration, whileFailed func()) (r rebuilt) 
 		if atTenth && (float64(moves.BytesDone) >= lost/10 || at.Sub(written) >= reportLagMax) {
 			tenth, r.estimate = at, time.Duration(moves.SecondsLeft)*time.Second
 		}
+		if r.left == 0 && st.Moves == nil && (st.Verdict == health.Healthy || st.Verifying != nil) {
+			r.left = time.Since(tenth) // the estimate is for the rebuild, without its verification
+		}
 		if st.Verdict == health.Healthy && st.Moves == nil {
-			r.healthy, r.left = time.Since(began), time.Since(tenth)
+			r.healthy = time.Since(began)
 			r.work.used = min(now.used, r.work.bytesWritten)
 			h.Logf("%.0f MB: HEALTHY after %.1f s", lost/megabyte, r.healthy.Seconds())
 			return r

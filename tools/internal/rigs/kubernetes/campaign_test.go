@@ -156,6 +156,7 @@ func (r *release) install(t *testing.T, values string) {
 	check(t, err)
 	write(t, r.dir+"/values.yaml", strings.Join(blocks[0].Lines, "\n")+`
 metrics: {serviceMonitor: {enabled: true}}
+daemonConfig: assume-separate-hardware = true
 extraEnv: [{name: ASHLAR_LOG_LEVEL, value: info}, {name: GOMAXPROCS, value: "1"}]
 `+values)
 	r.follow(t, "Install")

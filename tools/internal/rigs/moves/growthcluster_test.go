@@ -182,6 +182,7 @@ listen = %q
 listen-rpc = %q
 disks = ["%s"]
 claim-blank = true
+assume-separate-hardware = true
 buffer-bytes = 134217728
 metadata-cache-bytes = 16777216
 trash-grace = "3s"

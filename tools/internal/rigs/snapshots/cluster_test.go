@@ -272,6 +272,7 @@ placement = %s
 disks = %s
 fault-dir = %q
 claim-blank = true
+assume-separate-hardware = true
 no-read-cache = true
 writers = 1
 buffer-bytes = "128MiB"
