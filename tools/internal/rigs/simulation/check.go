@@ -111,8 +111,8 @@ var domains = []struct {
 	of      func(*disk) string
 	claimed func(health.Survival) int
 }{
-	{"disks", func(d *disk) string { return string(d.id[:]) }, func(s health.Survival) int { return s.Disks }},
-	{"hosts", func(d *disk) string { return d.host.name }, func(s health.Survival) int { return s.Hosts }},
+	{"disks", (*disk).physicalDrive, func(s health.Survival) int { return s.Disks }},
+	{"hosts", func(d *disk) string { return d.host.machine }, func(s health.Survival) int { return s.Hosts }},
 	{"zones", func(d *disk) string { return d.host.zone }, func(s health.Survival) int { return s.Zones }},
 }
 
@@ -159,7 +159,7 @@ func (w *world) doubtStatus(m *topology.Map, st *health.Status) (all []doubt) {
 			return fmt.Sprintf("status says that it survives any %d hosts, but a metadata shard survives %d", st.Reads.Hosts, spare)
 		}})
 	}
-	return all
+	return append(all, w.doubtSharing(m, st)...)
 }
 
 func (h holders) String() string {
@@ -308,7 +308,7 @@ func (w *world) shardAwaitsRecovery() bool {
 // shard with fewer than three replicas does not show that, so the whole bucket waits. So does a partition
 // whose switch has begun.
 func (w *world) bucketAwaitsJournal() bool {
-	few := len(w.operator.Map().Shards[0].Replicas) < topology.ShardReplicas
+	few := len(w.operator.Map().Shards[0].Replicas) < topology.ShardReplicas || w.shape.Hardware.HostsPerMachine > 1
 	return w.raised(health.JournalBehind) && (w.result.Counts.Events["split-partition"]+w.result.Counts.Events["automatic-splits"]+w.result.Counts.Events["merge-partition"] > 0 || few && (w.rewrites != nil || w.shape.Encrypted))
 }
 

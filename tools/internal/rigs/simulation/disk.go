@@ -14,6 +14,7 @@ import (
 	"ashlar/internal/diskstate"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 	"ashlar/segment"
 )
 
@@ -34,6 +35,7 @@ type disk struct {
 	name   string
 	host   *host
 	device *device // nil unless the log is real
+	drive  topology.Drives
 
 	pieces   map[segment.Key]*segment.Record
 	sorted   []segment.Key // nil after a change
@@ -345,6 +347,7 @@ func (d *disk) report(capacity, segmentSize int64) placement.Disk {
 	r := placement.Disk{
 		ID: d.id, Name: d.name, CapacityBytes: uint64(capacity), UsedBytes: uint64(used), Sequence: d.sequence, Content: d.content(),
 		FreeSegments: free, Room: health.DiskRoom{Segments: free, SegmentBytes: uint64(segmentSize)},
+		Drive: health.Drive{Below: d.drive},
 	}
 	if d.log != nil && d.log.real != nil {
 		r.Sequence, r.LostRecords = max(d.log.real.Sequence(), d.log.setBackFrom), uint64(len(d.log.real.Lost()))

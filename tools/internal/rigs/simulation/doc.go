@@ -69,6 +69,9 @@
 // step or the entire job, clients change the step's keys, and the late commit is then sent. If the rival has not
 // done the step within 10 seconds, as under a longer lease, it is only delayed.
 //
+// In a sixth of the seeds, hosts share machines or disks share drives (hardware.go). What the status says that the
+// cluster survives must then hold for whole machines and drives.
+//
 // Some events exist only to reach a rare path (paths.go): the gateways split partitions of a few rows by
 // themselves, a backup is killed and continued, the coordinator of a data check restarts while stripes are
 // unreadable, and clients change the retention of a version again and again.

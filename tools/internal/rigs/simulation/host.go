@@ -30,7 +30,10 @@ type host struct {
 	disks []*disk
 	state *vfs.MemFS
 	pacer *pacer
-	rots  []rot // damage to its metadata store, which it may not have noticed
+	// machine is what it runs on, and hardware that of the shape.
+	machine  string
+	hardware Hardware
+	rots     []rot // damage to its metadata store, which it may not have noticed
 	// outdated: its replicas may be older or newer than the cluster thinks, since a snapshot was restored.
 	outdated bool
 	// unheard are the disks of any host that had no say when that doubt ended.
@@ -77,6 +80,7 @@ func (w *world) newHost(zone string) *host {
 		state: vfs.NewCrashableMem(), pacer: &pacer{slowed: slowedOnHost}, ended: make(chan struct{}),
 	}
 	close(h.ended)
+	w.place(h)
 	w.hosts = append(w.hosts, h)
 	return h
 }
@@ -94,6 +98,7 @@ func (w *world) addDisk(h *host, name string) *disk {
 		if w.shape.RealLogs {
 			d.device = newDevice(w.rand)
 		}
+		d.drive = h.drive(len(h.disks))
 		h.disks, w.disks = append(h.disks, d), append(w.disks, d)
 	})
 	w.syncDisks(h)
@@ -224,6 +229,7 @@ func (w *world) options(h *host, p *process, state vfs.FS) daemon.Options {
 	return daemon.Options{
 		Log: w.log, References: func(m meta.Store) daemon.References { return store.NewReferences(m) },
 		Machine: &daemon.Machine{
+			Kernel: h.reportedKernel(), StateDrives: h.stateDrive(),
 			FS: state, Pebble: w.tunePebble, Hosts: w.dialer(p),
 			Placement: func(string) grpc.ClientConnInterface { return &quorumConn{w, p} },
 			Volume:    func() health.Volume { return w.volume(h) },

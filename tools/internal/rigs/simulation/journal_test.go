@@ -144,7 +144,9 @@ func (j *journalRun) hang(since time.Time) {
 }
 
 func TestJournalHasWhatFewReplicasShowed(t *testing.T) {
-	for _, shape := range []Shape{oneDisk, twoHosts} {
+	twoOnOneMachine := threeHosts
+	twoOnOneMachine.Zones, twoOnOneMachine.Hardware.HostsPerMachine = 1, 2
+	for _, shape := range []Shape{oneDisk, twoHosts, twoOnOneMachine} {
 		runJournal(t, shape, func(j *journalRun) {
 			for i := range 6 {
 				j.changes(1, i*10*ashlar.KiB)

@@ -127,7 +127,8 @@ func (w *world) raised(code string) bool {
 func (w *world) trouble() string {
 	var codes []string
 	for _, c := range w.status.Codes {
-		if !c.Note && c.Code != health.BackupOld { // the simulated operator takes few backups
+		accepted := w.shape.Hardware != Hardware{} && (c.Code == health.HostsShareMachine || c.Code == health.DisksShareDrive)
+		if !c.Note && c.Code != health.BackupOld && !accepted { // the simulated operator takes few backups
 			codes = append(codes, c.Code+": "+c.Summary)
 		}
 	}

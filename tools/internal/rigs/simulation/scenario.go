@@ -59,6 +59,7 @@ type Shape struct {
 	Clients
 	Limits
 	Compression Compression
+	Hardware    Hardware
 }
 
 // Event is a failure or a command. Its targets are chosen when it happens, so it stays
@@ -123,6 +124,7 @@ func Generate(seed uint64) Scenario {
 	addHardDisks(&s)
 	addHiddenNames(&s)
 	addDeadTarget(&s)
+	addSharedHardware(&s)
 	return s
 }
 
@@ -189,6 +191,9 @@ func (s Scenario) String() string {
 	}
 	if s.Shape.HiddenNames {
 		b.WriteString("  names are hidden from the start\n")
+	}
+	if s.Shape.Hardware != (Hardware{}) {
+		fmt.Fprintf(&b, "  hardware is shared: %+v\n", s.Shape.Hardware)
 	}
 	if s.Shape.EmptyRanges {
 		b.WriteString("  the bucket begins with empty ranges\n")
