@@ -256,7 +256,8 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	pieces := piece.NewStore(h.place.Map)
 	h.scrub = scrub.New(scrub.Config{
 		Dir: filepath.Join(h.cfg.Dir, "scrub"), Period: time.Duration(h.cfg.ScrubPeriod), BytesPerSecond: h.cfg.ScrubBytes,
-		AtOnce: h.cfg.SpinDown, Report: h.missed, Log: h.log, Spend: h.spendOnRebuild, Verified: h.place.BeatNow,
+		AtOnce: h.cfg.SpinDown, Report: h.missed, Log: h.log,
+		Spend: h.spendOnRebuild, Yields: h.yields, Verified: h.place.BeatNow,
 		PollPause: func(d time.Duration) time.Duration { return ashlar.PollPause(run, d) },
 	})
 	h.scrub.SetCommands(scrubCommands(m))

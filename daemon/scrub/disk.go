@@ -24,6 +24,7 @@ type disk struct {
 	status atomic.Pointer[Status]
 	buf    []byte    // what pieces are read again into
 	free   time.Time // when the budget allows the next read
+	worked time.Time // since when it has read without a pause, in the pass after a rebuild
 	saved  time.Time
 	looked time.Time // at the waiting pieces
 	found  time.Time // the newest of them, or when this scrub began
@@ -160,6 +161,7 @@ func (d *disk) endPass(now time.Time) {
 func (d *disk) segment(ctx context.Context, i int) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	d.worked = d.cfg.clock.now()
 	class := ashlar.IOScrub
 	if d.servesRebuild() {
 		class = ashlar.IORepair
@@ -207,8 +209,7 @@ func (d *disk) gaveUp(i int, err error) bool {
 // pace waits until the budget allows n more bytes.
 func (d *disk) pace(ctx context.Context, n int) {
 	if d.cfg.Spend != nil && d.servesRebuild() {
-		d.cfg.Spend(ctx, n)
-		d.free = time.Time{}
+		d.paceAsRebuild(ctx, n)
 		return
 	}
 	if now := d.cfg.clock.now(); d.free.After(now) {

@@ -5,9 +5,11 @@ package scrub
 // is closed.
 
 import (
+	"context"
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/inflight"
 	"ashlar/placement/topology"
 )
 
@@ -77,6 +79,18 @@ func (d *disk) followRebuild() {
 func (d *disk) servesRebuild() bool {
 	state := d.hurry.lastRebuild()
 	return d.pos.Verifying || state.idle && (d.pos.Rebuilt || state.seen != "")
+}
+
+// yieldMax bounds the pause for clients after a read that has hung.
+const yieldMax = time.Second
+
+// paceAsRebuild waits until a rebuild could handle n more bytes. By default that has no budget.
+func (d *disk) paceAsRebuild(ctx context.Context, n int) {
+	if now := d.cfg.clock.now(); d.cfg.Yields != nil && d.cfg.Yields() {
+		d.cfg.clock.wait(ctx, now.Add(min((inflight.Yield-1)*now.Sub(d.worked), yieldMax)))
+	}
+	d.cfg.Spend(ctx, n)
+	d.free, d.worked = time.Time{}, d.cfg.clock.now()
 }
 
 // currentStatus includes a rebuild that the goroutine of the disk has not noticed yet.

@@ -113,3 +113,32 @@ func TestThePassAfterARebuildHasItsPriorityAndIsReported(t *testing.T) {
 		}
 	})
 }
+
+// slowLog takes a tenth of a second for each segment.
+type slowLog struct{ scripted }
+
+func (l *slowLog) VerifyPaced(ctx context.Context, i int, pace func(int)) (segment.Report, error) {
+	time.Sleep(time.Second / 10)
+	return l.scripted.VerifyPaced(ctx, i, pace)
+}
+
+func TestThePassAfterARebuildYieldsToClients(t *testing.T) {
+	for clients, factor := range map[bool]time.Duration{false: 1, true: 4} {
+		dir := segmenttest.MemoryDir(t)
+		synctest.Test(t, func(t *testing.T) {
+			ended := make(chan time.Time, 1)
+			s := New(Config{Dir: dir, Spend: func(context.Context, int) {}, Yields: func() bool { return clients },
+				Verified: func() { ended <- time.Now() }})
+			defer s.Close()
+			d := Disk{Log: &slowLog{scripted{fail: func(string, segment.Key) error { return nil }}}}
+			s.Add(d)
+			s.SetRebuilding(rebuilding{d.ID: "1/2"})
+			time.Sleep(time.Minute)
+			began := time.Now()
+			s.SetRebuilding(rebuilding{})
+			if took, want := (<-ended).Sub(began), factor*scriptedSegments*time.Second/10; took != want {
+				t.Errorf("clients = %t: the pass took %v, want %v", clients, took, want)
+			}
+		})
+	}
+}

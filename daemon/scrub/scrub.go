@@ -102,6 +102,8 @@ type Config struct {
 	BytesPerSecond int64
 	// Spend, if set, waits for the budget of rebuilds. That replaces BytesPerSecond in the pass after a rebuild.
 	Spend func(ctx context.Context, bytes int)
+	// Yields, if set, reports whether that pass should pause for clients now, as a rebuild without a budget does.
+	Yields func() bool
 	// Verified, if set, is told of the end of that pass. It must not block.
 	Verified func()
 	// AtOnce reads a disk at the start of each period, and leaves it alone for the rest.
