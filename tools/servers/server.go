@@ -50,6 +50,9 @@ func newServer(name, ip, lower, dir string, disks int) (*server, error) {
 	if err := os.WriteFile(filepath.Join(s.root, "etc/hostname"), []byte(name+"\n"), 0o644); err != nil {
 		return nil, err
 	}
+	if err := s.giveOwnBootID(); err != nil {
+		return nil, err
+	}
 	for range disks {
 		d, err := newDisk(dir)
 		if err != nil {
@@ -58,6 +61,17 @@ func newServer(name, ip, lower, dir string, disks int) (*server, error) {
 		s.disks = append(s.disks, d)
 	}
 	return s, nil
+}
+
+// giveOwnBootID lets the server count as a machine. The daemon's sandbox mounts a new /proc, which has the boot id
+// of the shared kernel instead of the one that systemd-nspawn has made up.
+func (s *server) giveOwnBootID() error {
+	dir := filepath.Join(s.root, "usr/local/lib/systemd/system/ashlar-daemon.service.d")
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	const dropIn = "[Service]\nBindReadOnlyPaths=/etc/hostname:/proc/sys/kernel/random/boot_id\n"
+	return os.WriteFile(filepath.Join(dir, "boot-id.conf"), []byte(dropIn), 0o644)
 }
 
 // boot starts the server and waits until its services are started.
