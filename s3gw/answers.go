@@ -35,6 +35,7 @@ import (
 //	CreateMultipartUpload and copies need no credentials where the policy allows them to everybody
 //	listings with metadata=true      have UserMetadata and UserTags of what the sender may read
 //	ListMultipartUploads             has no owners, and key-marker alone begins with that key's uploads
+//	pages of parts and of uploads    have 10,000 entries instead of 1,000, unless the request asks for fewer
 //	lifecycle rules                  need no filter, and NewerNoncurrentVersions no NoncurrentDays
 //	policies                         may have ID, and statements for admin: and kms: without a resource
 //	/minio/health/…                  live, ready, cluster and cluster/read are health checks

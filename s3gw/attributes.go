@@ -37,7 +37,7 @@ func (c *call) partsPage() (p partsPage, err error) {
 		name string
 		to   *int
 		def  int
-	}{{"X-Amz-Max-Parts", &p.max, store.ListMax}, {"X-Amz-Part-Number-Marker", &p.after, 0}} {
+	}{{"X-Amz-Max-Parts", &p.max, c.s.partsPerPage()}, {"X-Amz-Part-Number-Marker", &p.after, 0}} {
 		*h.to = h.def
 		text := c.header(h.name)
 		if text == "" {
@@ -49,7 +49,7 @@ func (c *call) partsPage() (p partsPage, err error) {
 		}
 		*h.to = int(n)
 	}
-	p.max = min(p.max, store.ListMax)
+	p.max = min(p.max, store.PartsMax)
 	return p, nil
 }
 

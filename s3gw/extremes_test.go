@@ -102,12 +102,16 @@ func configured(subresource, doc, element string) sendValue {
 	}
 }
 
-// pageSize asks for a listing of one entry. Limits above 1000 mean 1000, as on AWS.
+// pageSize asks for a listing of one entry. Limits above 1000 mean 1000, as on AWS, except for parts.
 func pageSize(target, element string) sendValue {
+	longest := store.ListMax
+	if element == "MaxParts" {
+		longest = store.PartsMax
+	}
 	return func(s *extremeSite, v string) (answer, bool) {
 		a := s.call("GET", strings.Replace(target, "UPLOAD", s.upload, 1)+v, "")
 		n, _ := strconv.Atoi(v)
-		return a, a.field(element) == strconv.Itoa(min(n, store.ListMax)) && strings.Contains(a.body, "<StorageClass>") == (n > 0 || element == "MaxParts")
+		return a, a.field(element) == strconv.Itoa(min(n, longest)) && strings.Contains(a.body, "<StorageClass>") == (n > 0 || element == "MaxParts")
 	}
 }
 
@@ -185,7 +189,7 @@ func listingExtremes() (list []extreme) {
 			s.begin("X-Amz-Checksum-Algorithm", "CRC64NVME")
 			s.must("POST", s.upload, s.parts)
 			a := s.call("GET", "/bucket/k?attributes", "", "X-Amz-Object-Attributes", "ObjectParts", header, v)
-			return a, a.field(element) == v || element == "MaxParts" && len(v) > 3 && a.field(element) == "1000"
+			return a, a.field(element) == v || element == "MaxParts" && len(v) > 5 && a.field(element) == "10000"
 		}
 	}
 	return []extreme{

@@ -206,12 +206,21 @@ func uploadPartCopy(c *call) error {
 	})
 }
 
+// partsPerPage is the page size of a request that names none. In every mode, one that names more gets them, unlike
+// at AWS: programs list the parts once and complete the upload with that list, so a short page cuts their object.
+func (s *Server) partsPerPage() int {
+	if s.minio {
+		return store.PartsMax
+	}
+	return store.ListMax
+}
+
 func listParts(c *call) error {
 	id, err := c.uploadID()
 	if err != nil {
 		return err
 	}
-	limit, _, err := c.number("max-parts", store.ListMax)
+	limit, _, err := c.number("max-parts", c.s.partsPerPage())
 	if err != nil {
 		return err
 	}
@@ -219,7 +228,7 @@ func listParts(c *call) error {
 	if err != nil {
 		return err
 	}
-	limit = min(limit, store.ListMax)
+	limit = min(limit, store.PartsMax)
 	u, parts, truncated, err := c.s.backend.ListParts(c.ctx, string(c.bucket), string(c.key), id, after, limit)
 	if err != nil {
 		return c.withKey(err)
@@ -260,11 +269,15 @@ func listParts(c *call) error {
 }
 
 func listUploads(c *call) error {
-	limit, _, err := c.number("max-uploads", store.ListMax)
+	longest := store.ListMax
+	if c.s.minio {
+		longest = store.UploadsListMax
+	}
+	limit, _, err := c.number("max-uploads", longest)
 	if err != nil {
 		return err
 	}
-	limit = min(limit, store.ListMax)
+	limit = min(limit, longest)
 	urlEncode, err := c.urlEncoding()
 	if err != nil {
 		return err

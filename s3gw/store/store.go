@@ -66,6 +66,9 @@ const (
 	ListMax        = 1000
 )
 
+// UploadsListMax is the longest page of ListUploads, which is MinIO's.
+const UploadsListMax = 10_000
+
 // Bucket is one bucket's record.
 type Bucket struct {
 	ID      ashlar.BucketID

@@ -342,7 +342,7 @@ func (s *Store) ListParts(ctx context.Context, bucketName, key, uploadID string,
 	err = s.withUpload(ctx, bucketName, key, uploadID, func(b *catalog.Bucket, found *openUpload) error {
 		up = found.Upload
 		foretellAbort(b, &up)
-		parts, truncated, err = s.listParts(ctx, found, after, min(max, ListMax))
+		parts, truncated, err = s.listParts(ctx, found, after, min(max, PartsMax))
 		return err
 	})
 	return up, parts, truncated, fail("list parts", uploadSubject(bucketName, key, uploadID), err)
@@ -352,7 +352,7 @@ func (s *Store) listParts(ctx context.Context, up *openUpload, after, limit int)
 	if limit < 1 || after >= PartsMax {
 		return nil, false, nil
 	}
-	err = s.eachPart(ctx, up.sl, up.id, after, limit+1, func(p storedPart) bool {
+	err = s.eachPart(ctx, up.sl, up.id, after, min(limit, ListMax)+1, func(p storedPart) bool {
 		if len(parts) == limit {
 			truncated = true
 			return false
@@ -381,13 +381,13 @@ func (s *Store) eachPart(ctx context.Context, sl metadb.Partition, id row.Versio
 // ListUploads returns at most max open uploads and common prefixes, in order
 // of key and, under one key, of the time of their start. It begins behind the
 // upload idAfter of the key keyAfter; without idAfter behind all uploads of
-// keyAfter, or behind the common prefix that keyAfter names. Errors:
-// ErrNoSuchBucket.
+// keyAfter, or behind the common prefix that keyAfter names. The uploads come without
+// their ACLs, and with the storage class as their only attribute. Errors: ErrNoSuchBucket.
 func (s *Store) ListUploads(ctx context.Context, bucketName, prefix, delimiter, keyAfter, idAfter string, max int) (ups []Upload, prefixes []string, truncated bool, err error) {
 	err = s.catalog.Reading(ctx, bucketName, nil, func(b *catalog.Bucket) error {
 		ups, prefixes, truncated = nil, nil, false
-		limit := min(max, ListMax)
-		w := newWalk(row.KindUpload, prefix, delimiter, limit)
+		limit := min(max, UploadsListMax)
+		w := newWalk(row.KindUpload, prefix, delimiter, min(limit, ListMax))
 		if limit < 1 || w == nil {
 			return s.catalog.Absent(ctx, b.PartitionOf(prefix), nil)
 		}
@@ -411,6 +411,7 @@ func (s *Store) ListUploads(ctx context.Context, bucketName, prefix, delimiter, 
 			if up, bad = decodeUpload(b.Name, e); bad != nil {
 				return false
 			}
+			up.Attributes, up.ACL = Attributes{StorageClass: up.StorageClass}, nil // or a page could take 100 MB
 			ups = append(ups, up)
 			return true
 		})
