@@ -37,12 +37,12 @@ func (h *Host) newJournal(pool *buffer.Pool) func(*replica.Tenure) {
 	return w.Lead
 }
 
-// hasSpace reports whether the status shows no full placement group.
+// hasSpace reports whether the status shows no placement group that is too full for a quorum.
 func (h *Host) hasSpace(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, statusMax)
 	defer cancel()
 	st, err := h.place.RecentStatus(ctx)
-	return err == nil && (st.Room == nil || st.Room.GroupsFull == 0)
+	return err == nil && (st.Room == nil || st.Room.GroupsFull == st.Room.GroupsWithQuorum)
 }
 
 // compared fails until each disk that has returned has been compared with the shards. Its journal may show that

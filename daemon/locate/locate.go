@@ -15,6 +15,8 @@
 //
 // If there are fewer pieces than a stripe needs, a Finder asks all readable disks of the cluster. It combines
 // concurrent searches into one sweep at a time (search.go).
+//
+// Handoffs chooses other disks for pieces whose positions are offline or full (handoff.go).
 package locate
 
 import (

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"ashlar"
+	"ashlar/placement/topology"
 )
 
 // readsBack reports whether a piece is read back before it counts as repaired.
@@ -21,14 +22,14 @@ func (w *work) readsBack(i int) bool {
 	return w.sample || !ordinary || fromDamage
 }
 
-// readBack compares a piece on its disk with what was written.
-func (w *work) readBack(i int, data []byte) error {
+// readBack compares a piece on a disk with what was written.
+func (w *work) readBack(i int, at topology.Seat, data []byte) error {
 	return w.columns(func(lo, hi int) error {
 		back := w.scratch[0][:hi-lo]
 		if err := w.spend(len(back)); err != nil {
 			return err
 		}
-		if err := w.readAt(i, w.seat(i), lo, back); err != nil {
+		if err := w.readAt(i, at, lo, back); err != nil {
 			return err
 		}
 		if !bytes.Equal(back, data[lo:hi]) {

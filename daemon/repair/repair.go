@@ -13,8 +13,8 @@
 //
 // and only then forgets it. A piece whose disk is down waits. One that the disk before
 // still has, while its seat is being filled, is not missing: it will be brought, and is
-// made again only if it cannot be read there. One that is on a handoff disk stays queued until
-// it is at its position, so that health does not count on it.
+// made again only if it cannot be read there. One whose disk is full goes to a handoff disk (handoff.go).
+// One that is on a handoff disk stays queued until it is at its position, so that health does not count on it.
 //
 // Slow, failing and read-only disks are the last sources. With fewer than k good pieces, the readable parts
 // of damaged ones are combined (salvage.go), and every disk of the cluster is asked for others.

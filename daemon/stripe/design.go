@@ -28,6 +28,8 @@ package stripe
 //     bodies get 503 if their coordinator fails.
 //   - Handoff disks are online disks without a piece of the stripe, on the hosts and in the zones with the
 //     fewest. A drained disk that is safe to pull is never one.
+//   - The response of a full disk can come after the quorum. Waiting for every disk would let the slowest one set
+//     the latency, so the cluster map names those that are nearly full.
 //
 // # Zones
 //

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/locate"
 	"ashlar/daemon/wire"
 	"ashlar/ec"
 	"ashlar/placement/topology"
@@ -18,8 +19,8 @@ import (
 // flight is the write of one stripe, from the first byte sent until the last disk has responded.
 //
 // Each piece is sent to its position. If so many positions are offline, fail or are late that too few pieces
-// would be durable, some pieces go to handoff disks (handoff.go). The hosts of those move them to their
-// positions later.
+// would be durable, some pieces go to handoff disks (handoff.go), as do all whose positions are full. The hosts
+// of those move them to their positions later.
 type flight struct {
 	c       *Coordinator
 	stripe  ashlar.Stripe
@@ -29,10 +30,14 @@ type flight struct {
 	rec     *wire.Recorder
 
 	noHandoff bool
-	direct    *directUpload // nil on a host
+	// journal: a quorum suffices on full disks too, because deletes need the journal.
+	journal bool
+	direct  *directUpload // nil on a host
 	// published is a copy of states for the report of a direct upload. It is updated before each send on
 	// quorum.
 	published atomic.Pointer[[]pieceState]
+	// noSpace is set if a piece has become homeless after the quorum.
+	noSpace atomic.Pointer[error]
 
 	quorum chan error // one value: nil once enough pieces are durable, or why they never will be
 	done   chan struct{}
@@ -40,24 +45,28 @@ type flight struct {
 	cancel context.CancelCauseFunc
 
 	// The rest belongs to the flight's goroutine.
-	m       *topology.Map
-	p       *pieces
-	states  []pieceState // by piece
-	results chan putResult
-	calls   int         // under way
-	told    bool        // quorum has its value
-	grace   *time.Timer // nil until the stripe is durable
-	errs    []error
-	asked   map[topology.DiskNum]bool // positions and handoff disks; nil until a handoff is needed
-	strays  []stray
+	m         *topology.Map
+	p         *pieces
+	states    []pieceState // by piece
+	results   chan putResult
+	calls     int         // under way
+	told      bool        // quorum has its value
+	grace     *time.Timer // nil until the stripe is durable
+	errs      []error
+	handoffs  *locate.Handoffs // nil until one is needed
+	forOutage bool             // a piece was handed off although its position is not full
+	strays    []stray
 }
 
 // pieceState is the progress of one piece.
 type pieceState struct {
 	on         topology.DiskNum // where it was sent last
+	sent       time.Time        // when
 	calls      int              // under way
 	late       bool             // StragglerTimeout has passed since k other pieces were stored
+	overdue    bool             // the write no longer waits to learn whether it finds space
 	full       bool             // the last disk that failed was full
+	rejected   bool             // its position is full, so it must be stored on a handoff disk
 	stored     bool
 	atPosition bool // stored at its own position, not only on a handoff disk
 	held       bool // the flight still has its own reference to the buffer
@@ -72,6 +81,7 @@ type stray struct {
 // putResult is the outcome of one call.
 type putResult struct {
 	index   int
+	on      topology.DiskNum
 	handoff bool
 	err     error
 }
@@ -85,6 +95,7 @@ func (c *Coordinator) launch(m *topology.Map, s ashlar.Stripe, owner ashlar.Owne
 		c: c, m: m, stripe: s, owner: owner, written: time.Now(), need: cmp.Or(u.need, u.req.Ack.Pieces(s.Code)), rec: u.rec, p: p,
 		quorum: make(chan error, 1), done: make(chan struct{}), ctx: ctx, cancel: cancel,
 		states: make([]pieceState, len(p.bufs)), results: make(chan putResult, len(p.bufs)), noHandoff: u.req.NoHandoff, direct: u.direct,
+		journal: s.ID.IsJournal(),
 	}
 	for i, b := range p.bufs {
 		b.Retain()
@@ -125,6 +136,11 @@ func (f *flight) run() {
 			f.published.Store(new(slices.Clone(f.states)))
 		}
 		f.tell()
+		for i, p := range f.states {
+			if f.told && p.calls == 0 { // a call holds the bytes anyway, and may end with a full disk
+				f.free(i)
+			}
+		}
 		if f.calls == 0 {
 			break
 		}
@@ -136,9 +152,7 @@ func (f *flight) run() {
 			f.record(l)
 		case <-late:
 			late = nil
-			for i := range f.states {
-				f.states[i].late = true
-			}
+			f.markLate()
 		}
 	}
 	if f.grace != nil {
@@ -156,12 +170,12 @@ func (f *flight) send(i int, on topology.DiskNum, handoff bool, at func(*topolog
 	}
 	f.calls++
 	p := &f.states[i]
-	p.on, p.late, p.calls = on, false, p.calls+1
+	p.on, p.sent, p.late, p.overdue, p.calls = on, time.Now(), false, false, p.calls+1
 	buf := f.p.bufs[i].Retain()
 	f.c.calls.Go(func() { // ends with its call, which has the flight's deadline
 		err := f.put(f.m, piece, at, handoff)
 		buf.Release()
-		f.results <- putResult{i, handoff, err}
+		f.results <- putResult{i, on, handoff, err}
 	})
 }
 
@@ -169,7 +183,12 @@ func (f *flight) record(l putResult) {
 	f.calls--
 	p := &f.states[l.index]
 	p.calls--
+	full := ashlar.Is(l.err, ashlar.Full)
+	if l.err == nil || full {
+		f.c.overdue.Delete(f.m.Disks[l.on].ID)
+	}
 	if l.err != nil {
+		p.rejected = p.rejected || full && !l.handoff && !f.journal
 		f.failed(l.index, l.err)
 		return
 	}
@@ -191,12 +210,14 @@ func (f *flight) free(i int) {
 }
 
 // These classify a piece, for count. A piece is coming if it is stored or being sent, and expected if it is not
-// late either. It is lost if it has failed for another reason than a full disk.
+// late either. It is lost if it has failed for another reason than a full disk, and homeless if its position is
+// full and no other disk is taking it.
 func durable(p pieceState) bool    { return p.stored }
 func atPosition(p pieceState) bool { return p.atPosition }
 func expected(p pieceState) bool   { return p.stored || p.calls > 0 && !p.late }
 func coming(p pieceState) bool     { return p.stored || p.calls > 0 }
 func lost(p pieceState) bool       { return !coming(p) && !p.full }
+func homeless(p pieceState) bool   { return !coming(p) && p.rejected }
 
 func (f *flight) count(is func(pieceState) bool) (n int) {
 	for _, p := range f.states {
@@ -213,8 +234,13 @@ func (f *flight) tell() {
 	n, reachable := len(f.states), f.count(coming)
 	switch {
 	case f.told:
+		if f.count(homeless) > 0 && f.ctx.Err() == nil {
+			f.noSpace.Store(new(f.errNoSpace()))
+		}
 		return
-	case f.count(durable) >= f.need:
+	case f.count(homeless) > 0:
+		f.quorum <- f.errNoSpace()
+	case f.count(durable) >= f.need && f.count(f.mayLackSpace) == 0:
 		f.quorum <- nil
 		f.grace = time.AfterFunc(f.c.cfg.StragglerTimeout, func() { f.cancel(errLate) })
 	case reachable < f.need:
@@ -225,9 +251,6 @@ func (f *flight) tell() {
 		return
 	}
 	f.told = true
-	for i := range f.states {
-		f.free(i)
-	}
 }
 
 // lossKind is Full if the disks that are not full would have sufficed.

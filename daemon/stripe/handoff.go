@@ -1,14 +1,16 @@
 package stripe
 
-// Handoff disks store the pieces whose positions are offline, so that writes continue even without a zone.
+// Handoff disks store the pieces whose positions are offline or full.
+//
+// An outage ends by itself, or with a rebuild. So those pieces are handed off only as far as the quorum needs them,
+// and writes continue even without a zone. A disk stays full until somebody acts. So each piece that it rejects
+// must find a handoff disk, or the write fails. To learn that in time, a write waits for nearly full disks.
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-
-	"github.com/cespare/xxhash/v2"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/locate"
@@ -40,87 +42,97 @@ func canReach(m *topology.Map, s ashlar.Stripe, need int) error {
 	return ashlar.E("stripe: write", s.ID.String(), ashlar.Unavailable, fmt.Errorf("%d disks are up, %d needed", live, need))
 }
 
-// handOff sends pieces to handoff disks until enough are expected to arrive. It takes those that have failed
-// first, and then the late ones.
+// handOff sends to handoff disks the pieces that full positions have rejected, also after the quorum. It then
+// sends others until enough are expected to arrive: those that have failed first, and then the late ones.
 func (f *flight) handOff() {
+	if f.noHandoff {
+		return
+	}
+	for i, p := range f.states {
+		if homeless(p) && p.held && f.ctx.Err() == nil {
+			f.sendToHandoffDisk(i)
+		}
+	}
 	for _, lateToo := range [2]bool{false, true} {
-		for i := range f.states {
-			if f.noHandoff || f.told || f.ctx.Err() != nil || f.count(expected) >= f.need {
+		for i, p := range f.states {
+			if f.told || f.ctx.Err() != nil || f.count(expected) >= f.need || f.count(homeless) > 0 {
 				return
 			}
-			if expected(f.states[i]) || coming(f.states[i]) && !lateToo {
-				continue
+			if !expected(p) && (lateToo || !coming(p)) {
+				f.sendToHandoffDisk(i)
 			}
-			n, ok := f.nextHandoffDisk()
-			if !ok {
-				return
-			}
-			f.asked[n] = true
-			f.strays = append(f.strays, stray{uint8(i), locate.Disk(f.m, n)})
-			f.send(i, n, true, func(m *topology.Map) topology.Seat { return locate.Disk(m, n) })
 		}
 	}
 }
 
-// nextHandoffDisk returns a live disk that has no position of the stripe and has not been tried. It prefers the
-// host, and then the zone, with the fewest pieces of the stripe. Among equals the stripe's id decides, so that
-// all disks get their share. Disks of another medium come after those, and draining, slow or failing ones last.
-func (f *flight) nextHandoffDisk() (best topology.DiskNum, found bool) {
-	if f.asked == nil {
-		f.asked = map[topology.DiskNum]bool{}
-		_, g := f.m.Group(f.stripe.ID)
-		for _, n := range g.Disks[:min(len(g.Disks), len(f.states))] {
-			f.asked[n] = true
+// sendToHandoffDisk does nothing if no disk is left for the piece.
+func (f *flight) sendToHandoffDisk(i int) {
+	n, ok := f.nextHandoffDisk(i)
+	if !ok {
+		return
+	}
+	f.forOutage = f.forOutage || !f.states[i].rejected
+	f.strays = append(f.strays, stray{uint8(i), locate.Disk(f.m, n)})
+	f.send(i, n, true, func(m *topology.Map) topology.Seat { return locate.Disk(m, n) })
+}
+
+// nextHandoffDisk returns a disk for piece i that has not been tried. If the pieces of offline positions may have
+// taken the suitable ones, a rejected piece goes to any: an outage must not be what fails the write.
+func (f *flight) nextHandoffDisk(i int) (topology.DiskNum, bool) {
+	if f.handoffs == nil {
+		f.handoffs = locate.NewHandoffs(f.m, f.stripe.ID, f.stripe.Code)
+	}
+	if f.states[i].rejected {
+		if n, ok := f.handoffs.InsteadOfFull(i); ok || !f.forOutage {
+			return n, ok
 		}
 	}
-	hosts, zones := map[ashlar.HostID]int{}, map[string]int{}
+	var holders []topology.DiskNum
 	for _, p := range f.states {
 		if expected(p) {
-			hosts[f.m.Disks[p.on].Host]++
-			zones[f.m.Zone(p.on)]++
+			holders = append(holders, p.on)
 		}
 	}
-	group, _ := f.m.Group(f.stripe.ID)
-	medium := f.m.Table(f.m.TableOf(group)).Medium
-	var least [4]uint64
-	for i := range f.m.Disks {
-		n, d := topology.DiskNum(i), &f.m.Disks[i]
-		if f.asked[n] || !f.m.Live(n) {
-			continue
-		}
-		cost := [4]uint64{0, uint64(hosts[d.Host]), uint64(zones[f.m.Zone(n)]), order(f.stripe.ID, d.ID)}
-		if d.Drain || d.LastResort {
-			cost[0] = 2
-		} else if !medium.Accepts(d.Medium) {
-			cost[0] = 1
-		}
-		if !found || less(cost, least) {
-			best, least, found = n, cost, true
-		}
-	}
-	if found && f.m.Disks[best].Drain {
-		if emptied := f.m.Emptied(); emptied[best] {
-			maps.Copy(f.asked, emptied) // a disk that is safe to pull must stay empty
-			return f.nextHandoffDisk()
-		}
-	}
-	return best, found
+	return f.handoffs.Next(holders)
 }
 
-func less(a, b [4]uint64) bool {
-	for i := range a {
-		if a[i] != b[i] {
-			return a[i] < b[i]
-		}
+// mayLackSpace reports whether a piece is on its way that may yet turn out to have no disk with space. It no
+// longer counts once it is overdue, because a slow disk must not fail the write.
+func (f *flight) mayLackSpace(p pieceState) bool {
+	if f.journal || p.stored || p.calls == 0 || p.overdue || !p.rejected && !f.m.Disks[p.on].NearlyFull {
+		return false
 	}
-	return false
+	_, silent := f.c.overdue.Load(f.m.Disks[p.on].ID)
+	return !silent
 }
 
-// order ranks the disks pseudo-randomly, and differently for each stripe.
-func order(s ashlar.StripeID, d ashlar.DiskID) uint64 {
-	var b [len(s) + len(d)]byte
-	copy(b[copy(b[:], s[:]):], d[:])
-	return xxhash.Sum64(b[:])
+// markLate is called when the pieces on their way have taken StragglerTimeout longer than k others. A piece
+// is overdue only after twice that, because a full disk waits about as long for its compaction before it says so.
+func (f *flight) markLate() {
+	for i := range f.states {
+		p := &f.states[i]
+		p.late = true
+		if f.mayLackSpace(*p) && time.Since(p.sent) >= 2*f.c.cfg.StragglerTimeout {
+			p.overdue = true
+			f.c.overdue.Store(f.m.Disks[p.on].ID, true)
+		}
+	}
+}
+
+// errNoSpace is the error of a stripe with homeless pieces. The causes are text only, as in tell.
+func (f *flight) errNoSpace() error {
+	return ashlar.E("stripe: write", f.stripe.ID.String(), lossKind(f.count(lost), len(f.states)-f.need),
+		fmt.Errorf("%d of %d pieces find no suitable disk with free space: %v", f.count(homeless), len(f.states), errors.Join(f.errs...)))
+}
+
+// foundSpace rejects an upload of which a stripe has run out of space after its quorum.
+func (u *upload) foundSpace() error {
+	for _, f := range u.flights {
+		if err := f.noSpace.Load(); err != nil {
+			return *err
+		}
+	}
+	return nil
 }
 
 // deleteFailed deletes a stripe of a failed upload. What cannot be deleted now is an orphan: its

@@ -134,12 +134,12 @@ func TestHandoffDisksAreSpread(t *testing.T) {
 		} // four in each of two zones, two in z2
 		hosts := map[ashlar.HostID]bool{}
 		for piece := 10; piece < 12; piece++ {
-			n, ok := f.nextHandoffDisk()
+			n, ok := f.nextHandoffDisk(piece)
 			if !ok || n < 12 || f.m.Disks[n].Drain || hosts[f.m.Disks[n].Host] || piece == 10 && f.m.Zone(n) != "z2" {
 				t.Fatalf("handoff disk %d, %v", n, ok)
 			}
 			hosts[f.m.Disks[n].Host] = true
-			f.asked[n], f.states[piece] = true, pieceState{on: n, stored: true}
+			f.states[piece] = pieceState{on: n, stored: true}
 			used[n]++
 		}
 	}
@@ -177,7 +177,7 @@ func TestEmptiedDisksTakeNoHandoffs(t *testing.T) {
 		m.Disks[n].Drain = !slices.Contains(m.Groups[0].Disks, topology.DiskNum(n))
 	}
 	next := func() (topology.DiskNum, bool) {
-		return (&flight{m: m, states: make([]pieceState, len(m.Groups[0].Disks))}).nextHandoffDisk()
+		return (&flight{m: m, stripe: ashlar.Stripe{Code: m.Settings.Large}, states: make([]pieceState, len(m.Groups[0].Disks))}).nextHandoffDisk(0)
 	}
 	if n, ok := next(); ok {
 		t.Errorf("disk %d is safe to pull, and takes a piece", n)

@@ -126,7 +126,7 @@ func TestHandoffDisksOfTheSameMediumComeFirst(t *testing.T) {
 	})
 	for n := range byte(20) {
 		f := &flight{m: c.Map(), stripe: ashlar.Stripe{ID: ashlar.StripeID{n}}, states: make([]pieceState, 3)}
-		if got, _ := f.nextHandoffDisk(); got != 5 {
+		if got, _ := f.nextHandoffDisk(0); got != 5 {
 			t.Errorf("stripe %d is handed off to disk %d", n, got)
 		}
 	}

@@ -6,7 +6,7 @@
 // Writing. A stripe is read from the body straight into the place where its
 // pieces are sent from, row by row, and each row is encoded and summed while it
 // is hot. The pieces go to the group's disks in parallel, and to others where those do
-// not take enough of them. A stripe counts as
+// not take enough of them or are full (handoff.go). A stripe counts as
 // written at Code.Quorum() durable pieces, or what the request says (wire.Ack); the others go on in the background
 // until their (then shorter) deadline, and what failed by then is reported
 // through Config.Missed. At most flightsMax stripes of an upload are on their way, so
@@ -185,6 +185,8 @@ type Coordinator struct {
 	fetching atomic.Int64 // reads of single pieces, and of the first bytes of streams
 	// journalLate is when a piece of the journal last took too long.
 	journalLate atomic.Pointer[time.Time]
+	// overdue has the ids of the disks for which a write has waited in vain, until they respond again.
+	overdue sync.Map
 
 	mu     sync.Mutex
 	closed bool

@@ -247,10 +247,10 @@ func (k *cluster) write2(t testing.TB, key string, data []byte) ashlar.Extent {
 }
 
 func TestQuorumAcknowledgesAndTheRestIsReported(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // in real time, a hedge can ask the full disk, and report its piece again
+	synctest.Test(t, func(t *testing.T) { // in real time, a hedge can ask the second disk, and report its piece again
 		k := newCluster(t, 12)
 		k.disks[2].set(fault{dead: true})
-		k.disks[11].set(fault{full: true})
+		k.disks[11].set(fault{failPut: func(uint8) bool { return true }})
 		data := randomBytes(9_000_000, 1)
 		ext := k.write(t, "k", data)
 		k.mustRead(t, "k", data, 0, len(data), ext)

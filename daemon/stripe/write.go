@@ -88,6 +88,9 @@ func (u *upload) run(ctx context.Context) (_ ashlar.Extent, err error) {
 		err = u.settle(ctx, 0)
 	}
 	if err == nil {
+		err = u.foundSpace()
+	}
+	if err == nil {
 		err = u.stillPlaceable()
 	}
 	if err == nil && u.direct != nil {

@@ -199,18 +199,20 @@ func TestDirectWritesSurviveTheGatewaysOwnTrouble(t *testing.T) {
 
 func TestDirectWritesUseHandoffDisksAndLeaveNothingIfTheyFail(t *testing.T) {
 	withWriter(t, 13, 8*ashlar.MiB, func(t *testing.T, k *cluster, g *writingGateway) {
-		for _, d := range k.disks[:3] {
-			d.set(fault{full: true})
-		}
+		k.disks[0].set(fault{full: true})
 		data, broken := randomBytes(3*testStripe, 4), errors.New("the client is gone")
 		if _, _, err := g.try(wire.AckQuorum, 2*len(data), io.MultiReader(bytes.NewReader(data), failing{broken})); err != broken {
 			t.Errorf("an aborted body: %v", err)
 		}
+		k.disks[1].set(fault{full: true})
 		if _, _, err := g.try(wire.AckAll, len(data), bytes.NewReader(data)); !ashlar.Is(err, ashlar.Full) {
 			t.Errorf("too many full disks: %v", err)
 		}
 		if missed := k.reported(); k.stored() > 0 || len(missed) > 0 {
 			t.Fatalf("%d pieces are left, %v queued", k.stored(), missed)
+		}
+		for _, d := range k.disks[1:3] {
+			d.set(fault{dead: true})
 		}
 		g.put(t, wire.AckQuorum, data[:testStripe])
 		if got := k.reported(); !slices.Equal(got, []uint8{0, 1, 2}) || len(k.disks[12].pieces) != 1 {

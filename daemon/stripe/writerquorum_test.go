@@ -10,10 +10,11 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/placement/topology"
 )
 
 // A piece counts only if a disk has it, wherever it has failed: on its disk, on the way, or in a relay.
-// Each other piece of an acknowledged write is queued for repair.
+// Each other piece of an acknowledged write is queued for repair. No disk is spare, so a full one fails the write.
 func TestDirectWritesCountOnlyStoredPieces(t *testing.T) {
 	const pieces = 12
 	linkErrors := []ashlar.Kind{ashlar.Unavailable, ashlar.Busy, ashlar.Denied, ashlar.Stale, ashlar.Corrupt}
@@ -25,13 +26,16 @@ func TestDirectWritesCountOnlyStoredPieces(t *testing.T) {
 					ack, needed = wire.AckAll, pieces
 				}
 				var failing []uint8
-				onLink := map[uint8]error{}
+				onLink, full := map[uint8]error{}, false
 				for _, i := range rnd.Perm(pieces)[:seed%4] {
 					failing = append(failing, uint8(i))
 					if how := rnd.IntN(len(linkErrors) + 2); how < len(linkErrors) {
 						onLink[uint8(i)] = ashlar.E("link", "", linkErrors[how], nil)
 					} else {
-						k.disks[i].set([]fault{{dead: true}, {full: true}}[how-len(linkErrors)])
+						f := []fault{{dead: true}, {full: true}}[how-len(linkErrors)]
+						k.disks[i].set(f)
+						k.edit(func(m *topology.Map) { m.Disks[i].NearlyFull = f.full })
+						full = full || f.full
 					}
 				}
 				slices.Sort(failing)
@@ -44,7 +48,7 @@ func TestDirectWritesCountOnlyStoredPieces(t *testing.T) {
 
 				data := randomBytes(testStripe, 1)
 				ext, accepted, err := g.try(ack, len(data), bytes.NewReader(data))
-				if !accepted || (err == nil) != (pieces-len(failing) >= needed) {
+				if !accepted || (err == nil) != (pieces-len(failing) >= needed && !full) {
 					t.Fatalf("pieces %v fail, and %d are needed: accepted %t, %v", failing, needed, accepted, err)
 				}
 				if err != nil {

@@ -42,7 +42,7 @@ func (d Drive) isDirectory() bool { return path.Base(d.Path) == "ashlar.disk" }
 type Room struct {
 	// WritableBytes fit until some PUT is refused because disks are full.
 	WritableBytes uint64 `json:"writable_bytes"`
-	// DegradedBytes of those would lack pieces, because some disks have more than their share of
+	// DegradedBytes of those would need handoff disks, because some disks have more than their share of
 	// the groups and are full first. They do not count as usable.
 	DegradedBytes uint64 `json:"degraded_bytes,omitempty"`
 	// ReclaimableBytes fit on top when compaction has given back what was deleted.
@@ -52,9 +52,11 @@ type Room struct {
 	RawPerByte float64 `json:"raw_per_byte"`
 	// UsedPercent is the share of what fits that is taken, and will be after compaction.
 	UsedPercent int `json:"used_percent"`
-	// DisksFull take no more pieces; GroupsFull have too few others for a PUT.
+	// DisksFull take no more pieces; GroupsFull have too few others for a quorum, or lack a handoff disk for one.
 	DisksFull  int `json:"disks_full"`
 	GroupsFull int `json:"groups_full"`
+	// GroupsWithQuorum are the full groups that only lack a handoff disk. They still store the journal.
+	GroupsWithQuorum int `json:"groups_full_with_quorum,omitempty"`
 	// Handoff: enough other disks have free space, so those groups still accept PUTs.
 	Handoff bool `json:"puts_use_handoff_disks,omitempty"`
 	// DisksTooSmall have segments that cannot hold a piece of a full stripe.
@@ -77,6 +79,9 @@ type rooms struct {
 	worth []float64
 
 	piece uint64
+	free  [][]topology.DiskNum // see withSpace
+	// strict: PUTs end with the first full disk, for lack of a handoff disk.
+	strict bool
 }
 
 func newRooms(m *topology.Map, f Facts) *rooms {
@@ -168,7 +173,7 @@ func (r *rooms) room(usable uint64) *Room {
 	now, later := make([]float64, len(r.m.Disks)), make([]float64, len(r.m.Disks))
 	empty := make([]float64, len(r.m.Disks))
 	fullest, fullestLater := math.Inf(1), math.Inf(1)
-	said := false
+	said, first := false, topology.DiskNum(0)
 	for i, load := range r.load {
 		if load == 0 || !r.m.Live(topology.DiskNum(i)) {
 			continue
@@ -182,25 +187,32 @@ func (r *rooms) room(usable uint64) *Room {
 		n, l := r.writable(i)
 		now[i], later[i] = float64(n)/load, float64(l)/load
 		empty[i] = float64(r.fits(i)) / load
+		if now[i] < fullest {
+			first = topology.DiskNum(i)
+		}
 		fullest, fullestLater = min(fullest, now[i]), min(fullestLater, later[i])
 	}
 	if !said {
 		return nil
 	}
+	rejects := false
 	for i := range r.m.Groups {
-		if r.groupFull(&r.m.Groups[i]) {
-			room.GroupsFull++
-		}
+		g := &r.m.Groups[i]
+		stuck, noQuorum := room.DisksFull > 0 && !r.handsOff(g, r.isFull), r.groupFull(g)
+		rejects = rejects || stuck
+		room.GroupsFull += one(stuck || noQuorum)
+		room.GroupsWithQuorum += one(stuck && !noQuorum)
 	}
+	r.strict = rejects || r.stopsPuts(first)
 	worst := r.leastTaken(now)
 	if worst < 0 { // a zone is away: what comes is spread over other disks than it will stay on
 		return nil
 	}
-	room.Handoff = room.GroupsFull > 0 && r.handoff()
+	room.Handoff = room.GroupsFull > 0 && !rejects
 	room.WritableBytes = r.userBytes(worst)
 	all := r.userBytes(r.leastTaken(later))
 	room.ReclaimableBytes = all - room.WritableBytes
-	// A PUT needs only a quorum, so more than the usable bytes can be accepted.
+	// With handoff disks, more than the usable bytes can be accepted.
 	beyond := max(r.userBytes(r.leastTaken(empty)), usable) - usable
 	room.DegradedBytes = min(beyond, room.WritableBytes-r.userBytes(fullest))
 	all -= min(beyond, all-r.userBytes(fullestLater))
@@ -241,6 +253,9 @@ func (r *rooms) takes(g *topology.Group, code ashlar.Code, perDisk []float64) (b
 		return 0, false
 	}
 	slices.Sort(left)
+	if r.strict {
+		return left[0], true
+	}
 	return left[len(left)-code.Quorum()], true
 }
 
@@ -260,18 +275,7 @@ func (r *rooms) groupFull(g *topology.Group) bool {
 	return false
 }
 
-// handoff reports whether the cluster has enough disks with free space for a PUT of either
-// erasure code, in whatever groups they are.
-func (r *rooms) handoff() bool {
-	free := 0
-	for i := range r.m.Disks {
-		n := topology.DiskNum(i)
-		free += one(r.m.Live(n) && !r.f.Disks[n].Room.full())
-	}
-	return free >= max(r.m.Settings.Large.Quorum(), r.m.Settings.Small.Quorum())
-}
-
-// IntactBytes can be written with all their pieces.
+// IntactBytes can be written with all their pieces at their positions.
 func (r *Room) IntactBytes() uint64 { return r.WritableBytes - r.DegradedBytes }
 
 // near reports whether there is reason to act before PUTs are refused.
@@ -331,15 +335,15 @@ func (r *raiser) addRoom(room *Room) {
 		}
 		if room.Handoff {
 			r.add(Full, room.Class, makeRoom, "%d of %s have too few disks with free space: %d of %s are full (%s). "+
-				"New objects there go to handoff disks and survive fewer failures. When those are full too, PUTs get 503.", room.GroupsFull,
+				"New objects there go to handoff disks. When those are full too, PUTs get 503.", room.GroupsFull,
 				plural(r.m.TableLen(), "group")+room.inClass(), room.DisksFull, plural(r.st.Disks.Total, "disk"), list(names))
 			return
 		}
-		r.add(Full, room.Class, makeRoom, "PUTs to %d of %s get 503: %d of %s are full (%s). Reads and deletes continue.", room.GroupsFull,
+		r.add(Full, room.Class, makeRoom, "PUTs to %d of %s get 503: %d of %s are full (%s). That stops neither reads nor deletes.", room.GroupsFull,
 			plural(r.m.TableLen(), "group")+room.inClass(), room.DisksFull, plural(r.st.Disks.Total, "disk"), list(names))
 	case room.near() && room.DegradedBytes > room.IntactBytes():
 		r.add(NearFull, room.Class, "add disks where `ashlar plan` shows the limit, or "+makeRoom,
-			"%d %% of the capacity is used: %s. Then new objects lack pieces and survive fewer failures.", room.UsedPercent, room.of(len(r.m.Groups)))
+			"%d %% of the capacity is used: %s. Then new objects need handoff disks, or are rejected.", room.UsedPercent, room.of(len(r.m.Groups)))
 	case room.near():
 		r.add(NearFull, room.Class, makeRoom, "%d %% of the capacity is used: %s. Then PUTs are rejected.", room.UsedPercent, room.of(len(r.m.Groups)))
 	}

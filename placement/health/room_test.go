@@ -1,6 +1,7 @@
 package health
 
 import (
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -58,14 +59,40 @@ func TestRoomIsWhatAModelWrites(t *testing.T) {
 			}
 			return live >= code.Quorum() && free < code.Quorum()
 		}
-		groups, rounds := 0, 0
+		stuck := func(g topology.Group, isFull func(topology.DiskNum) bool) bool { // some piece finds no handoff disk
+			return slices.ContainsFunc([]ashlar.Code{code, m.Settings.Small}, func(code ashlar.Code) bool {
+				own := g.Disks[:code.Pieces()]
+				on := slices.Clone(own)
+				for i, d := range own {
+					for n := topology.DiskNum(0); isFull(d) && on[i] == d; n++ {
+						if int(n) == len(m.Disks) {
+							return true
+						}
+						with := slices.Replace(slices.Clone(on), i, i+1, n)
+						if m.Live(n) && left[n] > 0 && !slices.Contains(slices.Concat(own, on), n) && m.SpreadsAsWell(code, with, own) {
+							on = with
+						}
+					}
+				}
+				return false
+			})
+		}
+		isFull := func(d topology.DiskNum) bool { return m.Live(d) && left[d] == 0 }
+		first, least := topology.DiskNum(0), math.Inf(1) // the disk that fills first
+		for d, slots := range r.slots {
+			if share := float64(left[d]) / float64(slots); m.Live(topology.DiskNum(d)) && share < least {
+				first, least = topology.DiskNum(d), share
+			}
+		}
+		groups, rounds, endsWithFirst := 0, 0, false
 		for _, g := range m.Groups {
-			groups += one(full(g, code) || full(g, m.Settings.Small))
+			groups += one(full(g, code) || full(g, m.Settings.Small) || stuck(g, isFull))
+			endsWithFirst = endsWithFirst || stuck(g, isFull) || stuck(g, func(d topology.DiskNum) bool { return d == first })
 		}
 		if st.Worst.Unwritable == len(m.Groups) {
 			return // there is nothing to compare: no PUT is taken
 		}
-		for ; !slices.ContainsFunc(m.Groups, func(g topology.Group) bool { return full(g, code) }); rounds++ {
+		for ; !(endsWithFirst && isFull(first)) && !slices.ContainsFunc(m.Groups, func(g topology.Group) bool { return full(g, code) }); rounds++ {
 			for _, g := range m.Groups {
 				for _, d := range g.Disks[:code.Pieces()] {
 					left[d] = max(0, left[d]-one(m.Live(d)))
@@ -110,12 +137,12 @@ func TestFullGroupsUseHandoffDisks(t *testing.T) {
 	m, f := cluster(t, 3, 2, 4, ashlar.Code{K: 4, M: 2}), facts("p2")
 	vacate(t, m, true, 8)
 	f.Moves.Rate = 1 << 20
-	for free, want := range map[int]string{8: "handoff disks", 4: "PUTs to"} {
-		roomy(m, &f, func(n int) uint32 { return uint32(one(n < free)) })
+	for free, want := range map[[2]int]string{{4, 1}: "handoff disks", {8, 1}: "PUTs to", {24, 8}: "PUTs to"} { // on each host; too few; in one zone
+		roomy(m, &f, func(n int) uint32 { return uint32(one(n%free[0] < free[1])) })
 		st := Judge(m, f)
 		i := slices.IndexFunc(st.Codes, func(c Code) bool { return c.Code == Full })
 		if i < 0 || !strings.Contains(st.Codes[i].Summary, want) {
-			t.Errorf("%d disks have free space: %v", free, st.Codes)
+			t.Errorf("%d of each %d disks have free space: %v", free[1], free[0], st.Codes)
 		}
 		if line := st.Moves.String(); st.Moves.SecondsLeft != 0 || !strings.Contains(line, "cannot finish") {
 			t.Errorf("a move to full disks: %s", line)
@@ -150,7 +177,7 @@ func TestFullStateVolumeRejectsWrites(t *testing.T) {
 	}
 }
 
-// With 1+2 a PUT needs two zones, but only what fits the smallest one has three copies.
+// With 1+2 only what fits the smallest zone has three copies, so PUTs end there.
 func TestSmallestZoneLimitsTheCapacity(t *testing.T) {
 	m, f := cluster(t, 3, 1, 1, ashlar.Code{K: 1, M: 2}), facts("p2")
 	m.Disks[0].Bytes /= 2
@@ -160,10 +187,10 @@ func TestSmallestZoneLimitsTheCapacity(t *testing.T) {
 		}
 		roomy(m, &f, func(n int) uint32 { return uint32(m.Disks[n].Bytes/testSegment - used) })
 		st := Judge(m, f)
-		if st.Capacity.UsableBytes > m.Disks[0].Bytes || st.Room.UsedPercent != int(used*100/8) || (st.Verdict == IsNearFull) != (used >= 7) {
+		if st.Capacity.UsableBytes > m.Disks[0].Bytes || st.Room.UsedPercent != int(used*100/8) || (st.Verdict == IsNearFull) != (used == 7) || (st.Verdict == IsFull) != (used == 8) {
 			t.Errorf("%d segments used: %s, %+v, %+v", used, st.Verdict, st.Capacity, st.Room)
 		}
-		if text := st.Room.of(st.Groups); !strings.HasPrefix(text, Size((8-used)*(testSegment-testStripe))) {
+		if text := st.Room.of(st.Groups); used < 8 && !strings.HasPrefix(text, Size((8-used)*(testSegment-testStripe))) || used == 8 && !strings.HasPrefix(text, "nothing more") {
 			t.Errorf("%d segments used: %s", used, text)
 		}
 	}

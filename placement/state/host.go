@@ -285,6 +285,9 @@ func (s *Machine) takeDisk(now time.Time, host ashlar.HostID, r Disk) bool {
 		s.setDiskState(now, i, topology.DiskUp)
 	}
 	s.setLastResort(i, r)
+	if !r.Failed && r.Room.SegmentBytes > 0 {
+		set(s, func(m *topology.Map) *bool { return &m.Disks[i].NearlyFull }, r.nearlyFull(s.Map().Disks[i].NearlyFull))
+	}
 	if dismissed {
 		s.resumeReplacement(i, r)
 	}
@@ -292,6 +295,19 @@ func (s *Machine) takeDisk(now time.Time, host ashlar.HostID, r Disk) bool {
 		s.faulted = now
 	}
 	return true
+}
+
+// nearlyFullBytes is more than a disk can write until a map has reached the writers.
+const nearlyFullBytes = 16 * ashlar.GiB
+
+// nearlyFull reports whether less than that is free, and less than a quarter. A disk that was so needs some
+// more to end it, so that the map does not change with each compaction.
+func (r Disk) nearlyFull(was bool) bool {
+	margin := min(nearlyFullBytes, r.Bytes/4)
+	if was {
+		margin += margin / 4
+	}
+	return uint64(r.Room.Segments)*r.Room.SegmentBytes <= margin
 }
 
 // lastResort reports whether the disk serves reads, but should be asked last.

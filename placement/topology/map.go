@@ -107,6 +107,8 @@ type Disk struct {
 	LastResort bool
 	// MostlyLost: it is a last resort that is not up, and most of what its index lists is overwritten or unreadable.
 	MostlyLost bool
+	// NearlyFull: it may reject a piece before a later map could say so. Writers wait for its response.
+	NearlyFull bool
 	// Cleared is when an operator last cleared its errors.
 	Cleared time.Time
 	// ClearedStamps identifies the faults that its host had reported by then. Later ones are not cleared.

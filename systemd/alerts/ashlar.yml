@@ -167,7 +167,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.code }}{{ with $labels.subject }} on {{ . }}{{ end }}: free space is low'
-          description: When free space runs out, new objects survive fewer failures, or PUTs are rejected.
+          description: When free space runs out, new objects go to handoff disks, or PUTs are rejected.
           remedy: >-
             The cluster, a storage class or the volume of a daemon's state directory is at least 85 % full, or a disk is
             at least 95 % full or accepts no more pieces. `ashlar status` shows how much can still be written. Delete

@@ -54,6 +54,7 @@ type disk struct {
 	readOnly  int // the number of events that make it reject all writes
 	failed    int // the number of events that keep it out of service
 	crammed   int // the number of events that leave it no space, not even the journal's reserve
+	filled    int // the number of events that leave it space only for the journal
 	forgets   int // the number of events that make it acknowledge copies of pieces without storing them
 	stalled   int // the number of events that make it fail the journal's writes
 	squeezed  int // the number of events that lower its capacity to left
@@ -95,7 +96,7 @@ func (d *disk) fits(r *segment.Record, capacity int64) bool {
 	if r.Stripe.IsJournal() && r.Owner.Offset == 0 {
 		capacity += journalReserve
 	}
-	return d.crammed == 0 && d.used+space(r) <= capacity
+	return d.crammed == 0 && (d.filled == 0 || r.Stripe.IsJournal()) && d.used+space(r) <= capacity
 }
 
 // isCopy tells a piece that is moved or rebuilt from a new one.
@@ -178,6 +179,9 @@ func (l *diskLog) Append(ctx context.Context, rec *segment.Record) error {
 			return errReadOnly
 		case !l.d.fits(&r, l.d.capacity(l.w.diskBytes)):
 			l.w.journalWasFull = l.w.journalWasFull || journal
+			if l.w.rejected != nil && l.d.filled > 0 && !isCopy(r.Written) {
+				l.w.rejected[r.Key] = append(l.w.rejected[r.Key], l.d)
+			}
 			return ashlar.E("disk", l.d.name, ashlar.Full, nil)
 		case journal && l.d.stalled > 0:
 			return errStalled
@@ -340,7 +344,7 @@ func compareKeys(a, b segment.Key) int {
 // report is what the heartbeat says of the disk.
 func (d *disk) report(capacity, segmentSize int64) placement.Disk {
 	used := min(d.used, capacity)
-	if d.crammed > 0 {
+	if d.crammed > 0 || d.filled > 0 {
 		used = capacity
 	}
 	free := uint32((capacity - used) / segmentSize)

@@ -45,6 +45,7 @@
 //     hash or by range, move them, maintenance, declare lost, set lifecycle expiry, set the quotas of the
 //     bucket and its owner, rotate keys as in docs/tasks/keys.md, back up, restore, recover shards.
 //   - Compression: in a third of the seeds above 100, it is switched on and off, and plans convert the versions.
+//   - Full classes: in a fifth of the seeds above 100, some or all disks of a placement group are full.
 //   - Hidden names: a third of the seeds above 100 have them from the start, and a third from an event on.
 //   - A dead target: in some seeds above 100, the receiver of events is down for a while, and its queue fills.
 //
@@ -124,6 +125,9 @@
 //     shortening, removing and changing the mode, each with and without the bypass.
 //   - (q) No piece has the names key, or an encrypted owner that is not its stripe's. If names are hidden from the
 //     start, no record shows an object key, and no changes or checkpoint the name of the bucket.
+//   - (r) Ten seconds after a PUT to a full class, each piece that a full disk has rejected is on another disk. The
+//     stripe survives as many disks, hosts and zones as at its positions. That is not checked while the network is
+//     cut or something hangs, because a writer does not wait for a disk that may only be slow.
 //
 // Two flags add a property each. Without them, a seed has neither its clients nor its checks.
 //

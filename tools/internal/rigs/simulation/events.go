@@ -37,6 +37,7 @@ var kinds = []struct {
 	{"copies-dropped", 4, (*world).copiesDropped},
 	{"disks-full", 3, (*world).disksFull},
 	{"file-system-fills", 0, (*world).fileSystemFills}, // see addFullFileSystem
+	{"class-fills", 0, (*world).classFills},            // see addFullClass
 	{"journal-stalls", 5, (*world).journalStalls},
 	{"state-full", 3, (*world).stateFull},
 	{"recover-shard", 4, (*world).loseShard},

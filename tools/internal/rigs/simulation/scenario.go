@@ -125,6 +125,7 @@ func Generate(seed uint64) Scenario {
 	addHiddenNames(&s)
 	addDeadTarget(&s)
 	addSharedHardware(&s)
+	addFullClass(&s)
 	return s
 }
 

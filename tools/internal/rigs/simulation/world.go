@@ -71,6 +71,8 @@ type world struct {
 	dangling map[ashlar.WriteID]bool
 	// undone has the stripes that restores of devices have made unreadable.
 	undone []*undoneWrite
+	// rejected has the filled disks that have rejected each new piece. It is nil unless that is checked.
+	rejected map[segment.Key][]*disk
 	// journalWasFull: the trash may have been freed without the journal.
 	journalWasFull bool
 	listDelay      time.Duration // the mean time that a host takes to list its pieces

@@ -1,0 +1,119 @@
+package locate
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	"ashlar"
+	"ashlar/placement/topology"
+)
+
+// Handoffs chooses the handoff disks of one stripe. It returns only live disks without a position of the stripe,
+// and each only once. It belongs to one goroutine.
+type Handoffs struct {
+	m         *topology.Map
+	id        ashlar.StripeID
+	code      ashlar.Code
+	positions []topology.DiskNum
+	// lasting is positions, with the handoff disks in the place of the full ones.
+	lasting []topology.DiskNum
+	taken   map[topology.DiskNum]bool
+}
+
+// NewHandoffs returns the choice under a formed map.
+func NewHandoffs(m *topology.Map, id ashlar.StripeID, code ashlar.Code) *Handoffs {
+	_, g := m.Group(id)
+	h := &Handoffs{m: m, id: id, code: code, positions: g.Disks[:min(len(g.Disks), code.Pieces())], taken: map[topology.DiskNum]bool{}}
+	h.lasting = slices.Clone(h.positions)
+	for _, n := range h.positions {
+		h.taken[n] = true
+	}
+	return h
+}
+
+// Holds records that a handoff disk has piece i, and will keep it.
+func (h *Handoffs) Holds(n topology.DiskNum, i int) {
+	h.taken[n] = true
+	if i < len(h.lasting) {
+		h.lasting[i] = n
+	}
+}
+
+// Next returns a disk for a piece whose position is offline. The holders have the stripe's other pieces.
+func (h *Handoffs) Next(holders []topology.DiskNum) (topology.DiskNum, bool) {
+	return h.choose(holders, func(topology.DiskNum) bool { return true })
+}
+
+// InsteadOfFull returns a disk for piece i, whose position is full. The piece may stay there for months, so
+// the stripe must survive as many lost hosts and zones as at its positions.
+func (h *Handoffs) InsteadOfFull(i int) (topology.DiskNum, bool) {
+	if i >= len(h.lasting) {
+		return 0, false
+	}
+	others, with := slices.Delete(slices.Clone(h.lasting), i, i+1), slices.Clone(h.lasting)
+	suitable := map[ashlar.HostID]bool{}
+	n, found := h.choose(others, func(n topology.DiskNum) bool {
+		host := h.m.Disks[n].Host
+		if _, known := suitable[host]; !known {
+			with[i] = n
+			suitable[host] = h.m.SpreadsAsWell(h.code, with, h.positions)
+		}
+		return suitable[host]
+	})
+	if found {
+		h.Holds(n, i)
+	}
+	return n, found
+}
+
+// choose prefers the host, and then the zone, with the fewest holders. Among equals, nearly full disks come last,
+// and the stripe's id decides, so that all disks get their share. Disks of another medium come after those, and
+// draining, slow or failing ones last.
+func (h *Handoffs) choose(holders []topology.DiskNum, suits func(topology.DiskNum) bool) (best topology.DiskNum, found bool) {
+	m, hosts, zones := h.m, map[ashlar.HostID]uint64{}, map[string]uint64{}
+	for _, n := range holders {
+		hosts[m.Disks[n].Host]++
+		zones[m.Zone(n)]++
+	}
+	group, _ := m.Group(h.id)
+	medium := m.Table(m.TableOf(group)).Medium
+	var least [5]uint64
+	for i := range m.Disks {
+		n, d := topology.DiskNum(i), &m.Disks[i]
+		if h.taken[n] || !m.Live(n) {
+			continue
+		}
+		cost := [5]uint64{0, hosts[d.Host], zones[m.Zone(n)], 0, order(h.id, d.ID)}
+		if d.Drain || d.LastResort {
+			cost[0] = 2
+		} else if !medium.Accepts(d.Medium) {
+			cost[0] = 1
+		}
+		if d.NearlyFull {
+			cost[3] = 1
+		}
+		if (!found || slices.Compare(cost[:], least[:]) < 0) && suits(n) {
+			best, least, found = n, cost, true
+		}
+	}
+	if !found {
+		return 0, false
+	}
+	if m.Disks[best].Drain {
+		if emptied := m.Emptied(); emptied[best] {
+			maps.Copy(h.taken, emptied) // a disk that is safe to pull must stay empty
+			return h.choose(holders, suits)
+		}
+	}
+	h.taken[best] = true
+	return best, true
+}
+
+// order ranks the disks pseudo-randomly, and differently for each stripe.
+func order(s ashlar.StripeID, d ashlar.DiskID) uint64 {
+	var b [len(s) + len(d)]byte
+	copy(b[copy(b[:], s[:]):], d[:])
+	return xxhash.Sum64(b[:])
+}

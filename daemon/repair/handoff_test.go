@@ -1,0 +1,78 @@
+package repair
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/internal/memdisks"
+)
+
+// fill makes some disks reject pieces.
+func (s *scene) fill(disks ...int) {
+	s.Intercept(func(_ context.Context, call memdisks.Call) error {
+		if call.Op == memdisks.Append && slices.Contains(disks, call.Disk) {
+			return ashlar.E("test", "", ashlar.Full, nil)
+		}
+		return nil
+	})
+}
+
+func TestAPieceForAFullDiskGoesToAHandoffDiskOnce(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		s.cfg.Refers = rows(true, nil)
+		s.Store(s.x, 0, 1, 2, 3, 4)
+		s.fill(5)
+		s.try(5)
+		if got := s.Disks[6].Record(s.x.Key(5)); !bytes.Equal(got.Data, s.x.Pieces()[5]) || got.Owner != s.x.Owner {
+			t.Fatalf("the handoff disk has %d bytes of %v, or wrong ones", len(got.Data), got.Owner)
+		}
+		sleep(10 * time.Minute)
+		if got := s.q.Stats(); got.Queued != 1 || got.Failed != 0 || got.Repaired != 0 || got.Bytes > 3*pieceBytes {
+			t.Errorf("while the disk is full: %+v", got)
+		}
+		s.fill()
+		s.Store(s.x, -1, -1, -1, -1, -1, 5)
+		sleep(pauseMax * 2)
+		if got := s.q.Stats(); got.Queued != 0 {
+			t.Errorf("after the move: %+v", got)
+		}
+	})
+}
+
+func TestAHandoffDiskGetsOnlyOnePieceOfAStripe(t *testing.T) {
+	for name, stored := range map[string][]int{"in one attempt": {0, 1, 2, 3}, "after a write": {0, 1, 2, 3, -1, 6}} {
+		play(t, name, func(t *testing.T, s *scene) {
+			s.cfg.Refers = rows(true, nil)
+			s.Store(s.x, stored...)
+			s.fill(4, 5)
+			s.try(4, 5)
+			sleep(10 * time.Minute)
+			if got := slices.Concat(s.Holders(s.x.Key(4)), s.Holders(s.x.Key(5))); !slices.Equal(got, []int{6}) || s.q.Stats().Queued != 2 {
+				t.Errorf("the two pieces are on %v: %+v", got, s.q.Stats())
+			}
+		})
+	}
+}
+
+func TestAHandedOffPieceDoesNotOutliveItsStripe(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		s.Store(s.x, 0, 1, 2, 3, 4)
+		s.Intercept(func(_ context.Context, call memdisks.Call) error {
+			if call.Op == memdisks.Append && call.Disk == 5 {
+				for n := range 5 {
+					s.Disks[n].Lose(s.x.Key(n))
+				}
+				return ashlar.E("test", "", ashlar.Full, nil)
+			}
+			return nil
+		})
+		s.try(5)
+		if got := s.Holders(s.x.Key(5)); len(got) > 0 || len(s.Calls(memdisks.Append)) != 2 {
+			t.Errorf("it is on %v after %v", got, s.Calls(memdisks.Append))
+		}
+	})
+}

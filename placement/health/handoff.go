@@ -1,0 +1,66 @@
+package health
+
+// Whether the pieces for full disks find handoff disks, by the rule that the hosts follow.
+
+import (
+	"slices"
+
+	"ashlar"
+	"ashlar/placement/topology"
+)
+
+// isFull reports whether a disk is live and takes no more pieces.
+func (r *rooms) isFull(n topology.DiskNum) bool { return r.m.Live(n) && r.f.Disks[n].Room.full() }
+
+// withSpace returns the live disks that take pieces, for each host that has some.
+func (r *rooms) withSpace() [][]topology.DiskNum {
+	if r.free != nil {
+		return r.free
+	}
+	r.free = [][]topology.DiskNum{}
+	index := map[ashlar.HostID]int{}
+	for i := range r.m.Disks {
+		n, host := topology.DiskNum(i), r.m.Disks[i].Host
+		if !r.m.Live(n) || r.isFull(n) {
+			continue
+		}
+		if _, known := index[host]; !known {
+			index[host], r.free = len(r.free), append(r.free, nil)
+		}
+		r.free[index[host]] = append(r.free[index[host]], n)
+	}
+	return r.free
+}
+
+// handsOff reports whether a PUT of either erasure code finds a handoff disk for each full position of a group.
+func (r *rooms) handsOff(g *topology.Group, full func(topology.DiskNum) bool) bool {
+	for _, code := range []ashlar.Code{r.m.Settings.Large, r.m.Settings.Small} {
+		positions := g.Disks[:min(code.Pieces(), len(g.Disks))]
+		if !slices.ContainsFunc(positions, full) {
+			continue
+		}
+		disks := slices.Clone(positions)
+		unused := func(n topology.DiskNum) bool { return !slices.Contains(positions, n) && !slices.Contains(disks, n) }
+		for i, position := range positions {
+			takeOver := func(ofHost []topology.DiskNum) bool {
+				at := slices.IndexFunc(ofHost, unused)
+				if at < 0 {
+					return false
+				}
+				disks[i] = ofHost[at]
+				return r.m.SpreadsAsWell(code, disks, positions)
+			}
+			if full(position) && !slices.ContainsFunc(r.withSpace(), takeOver) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// stopsPuts reports whether some PUTs are rejected as soon as a disk is full.
+func (r *rooms) stopsPuts(n topology.DiskNum) bool {
+	return slices.ContainsFunc(r.m.Groups, func(g topology.Group) bool {
+		return !r.handsOff(&g, func(other topology.DiskNum) bool { return other == n })
+	})
+}

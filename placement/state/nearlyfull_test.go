@@ -1,0 +1,27 @@
+package state
+
+import (
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+)
+
+func TestTheMapNamesNearlyFullDisks(t *testing.T) {
+	c := newServers(t, 3, 2)
+	d := &c.beats[0].Disks[0]
+	for i, step := range []struct {
+		sizeGiB uint64
+		freeGiB uint32
+		want    bool
+	}{{1024, 17, false}, {1024, 16, true}, {1024, 20, true}, {1024, 21, false}, {16, 5, false}, {16, 4, true}, {16, 0, true}, {16, 6, false}} {
+		d.Bytes, d.Room = step.sizeGiB*ashlar.GiB, health.DiskRoom{Segments: step.freeGiB, SegmentBytes: ashlar.GiB}
+		c.pass(time.Second)
+		for _, known := range c.m().Disks {
+			if known.NearlyFull != (step.want && known.ID == d.ID) {
+				t.Errorf("step %d: %s is nearly full: %t", i, known.Name, known.NearlyFull)
+			}
+		}
+	}
+}

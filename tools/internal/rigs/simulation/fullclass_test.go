@@ -1,0 +1,100 @@
+//go:build integration
+
+package simulation
+
+import (
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/state"
+	"ashlar/placement/topology"
+)
+
+// withTwoMedia runs a test on three hosts that each have two SSDs for otherClass, and two hard disks for STANDARD.
+func withTwoMedia(t *testing.T, test func(j *journalRun, ssds, hdds []*disk)) {
+	code := ashlar.Code{K: 4, M: 2}
+	runJournal(t, Shape{Hosts: 3, Zones: 3, Disks: 4, Large: code, Small: ashlar.Code{K: 1, M: 2}}, func(j *journalRun) {
+		media := map[topology.Medium][]*disk{}
+		for _, h := range j.hosts {
+			media[topology.MediumSSD] = append(media[topology.MediumSSD], h.disks[:2]...)
+			media[topology.MediumHDD] = append(media[topology.MediumHDD], h.disks[2:]...)
+		}
+		for _, medium := range []topology.Medium{topology.MediumSSD, topology.MediumHDD} {
+			var numbers []topology.DiskNum
+			for _, d := range media[medium] {
+				_, n := j.operator.Map().DiskByID(d.id)
+				numbers = append(numbers, n)
+			}
+			if _, err := j.operator.SetMedium(j.ctx, numbers, medium, true); err != nil {
+				t.Error(err)
+			}
+		}
+		change := state.ClassChange{Name: otherClass, Create: true, Large: code, Medium: new(topology.MediumSSD), AcceptLess: true}
+		if _, err := j.operator.SetClass(j.ctx, change); err != nil {
+			t.Error(err)
+		}
+		j.disturb()
+		j.pass(time.Minute)
+		test(j, media[topology.MediumSSD], media[topology.MediumHDD])
+	})
+}
+
+func (j *journalRun) fillDisks(disks ...*disk) {
+	j.change(func() {
+		for _, d := range disks {
+			d.filled++
+		}
+	})
+}
+
+// wantAllPieces checks that every acknowledged stripe survives the loss of m disks.
+func (j *journalRun) wantAllPieces(when string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for s, holders := range j.eachStripe((*disk).exists) {
+		if !holders.survives(int(s.Code.K), int(s.Code.M), handoffDomains[0].of) {
+			j.t.Errorf("%s: stripe %v of %v is on %v", when, s.ID, s.of, holders)
+		}
+	}
+}
+
+func TestAFullClassKeepsItsRedundancy(t *testing.T) {
+	withTwoMedia(t, func(j *journalRun, ssds, hdds []*disk) {
+		requests := j.result.Counts.Requests
+		j.fillDisks(ssds...)
+		j.writeToFullDisks(j.fork(), 12)
+		if requests["PUT failed"] > 0 || requests[pathHandedOff] == 0 {
+			t.Errorf("while the hard disks have space: %v", requests)
+		}
+		j.wantAllPieces("with full SSDs")
+
+		j.fillDisks(hdds[0])
+		j.writeToFullDisks(j.fork(), 12)
+		if requests["PUT failed"] == 0 {
+			t.Errorf("five disks have space, and no PUT fails: %v", requests)
+		}
+		j.wantAllPieces("with a full hard disk too")
+		for _, o := range j.model.objects {
+			if err := j.delete(o); err != nil {
+				t.Errorf("DELETE %v: %v", o, err)
+			}
+		}
+	})
+}
+
+// No writer learns that the disk is full, so repair must hand the pieces off.
+func TestPiecesThatAFullDiskHasMissedAreHandedOff(t *testing.T) {
+	withTwoMedia(t, func(j *journalRun, ssds, _ []*disk) {
+		j.fillDisks(ssds[0])
+		j.change(func() { ssds[0].readOnly++ })
+		for range 8 {
+			j.put(j.fork(), nil)
+		}
+		j.change(func() { ssds[0].readOnly-- })
+		j.disturb()
+		j.hurry(time.Minute)
+		j.pass(time.Minute)
+		j.wantAllPieces("a minute after the disk's return")
+	})
+}
