@@ -132,7 +132,8 @@ func (s *service) DeclareLost(ctx context.Context, req *wire.DeclareLostRequest)
 			return hostCommandReply(0, err)
 		}
 		st := health.Judge(v.m, v.facts)
-		if !req.GetAcceptDataLoss() && (st.Worst.Unreadable > 0 || st.Worst.NoMajority > 0 || st.UnreadableStripes > 0) {
+		// A group that a move has split may have unreadable stripes that no data check has found yet.
+		if !req.GetAcceptDataLoss() && (st.Worst.Unreadable+st.Worst.Split > 0 || st.Worst.NoMajority > 0 || st.UnreadableStripes > 0) {
 			return &wire.HostOrderReply{Rejected: "some data is unreadable now and cannot be rebuilt from the hosts that are up (see `ashlar status`): " +
 				"bring hosts back, or pass --accept-data-loss"}, nil
 		}
