@@ -175,16 +175,16 @@ groups:
             volume.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarnearfull
       - alert: AshlarFullWithinTwoWeeks
-        expr: predict_linear(max without (instance) (ashlar_writable_bytes)[1d:10m], 14 * 86400) < 0
+        # In raw bytes, because user bytes also fall when the mix of object sizes changes.
+        expr: predict_linear(max without (instance) (ashlar_class_raw_bytes{state="writable"})[1d:10m], 14 * 86400) < 0
         for: 6h
         labels: {severity: ticket}
         annotations:
           summary: At the last day's growth rate, the cluster is full within two weeks
           description: Add disks, or delete objects.
           remedy: >-
-            `ashlar capacity` shows the growth. After you add disks, run `ashlar plan` and `ashlar apply PLAN`. The
-            forecast covers the storage class STANDARD. It covers another class instead only while that one is nearly
-            full and fuller than STANDARD.
+            `ashlar capacity` shows the growth. After you add disks, run `ashlar plan` and `ashlar apply PLAN`. Each
+            storage class has its own alert, which covers the disks of its large objects.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarfullwithintwoweeks
       - alert: AshlarRepairStalled
         expr: max without (instance) (ashlar_health{code=~"MOVES_STALLED|CHECK_STALLED|GROUPS_NO_DISK|LAYOUT_BROKEN|REPLICAS_NO_HOST|REPLICAS_TOO_FEW",severity="warning"}) > 0

@@ -17,7 +17,7 @@ tests:
         values: '0x1600'
       - series: 'ashlar_metadata_shards{instance="p1",job="ashlar",state="at_edge"}'
         values: '0x1600'
-      - series: 'ashlar_writable_bytes{instance="p1",job="ashlar"}'
+      - series: 'ashlar_class_raw_bytes{class="STANDARD",instance="p1",job="ashlar",state="writable"}'
         values: '1000x1600'
     promql_expr_test:
       - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
@@ -27,8 +27,10 @@ tests:
     input_series:
       - series: 'ashlar_verdict{instance="p1",job="ashlar",verdict="HEALTHY"}'
         values: '1x1600'
-      - series: 'ashlar_writable_bytes{instance="p1",job="ashlar"}'
+      - series: 'ashlar_class_raw_bytes{class="STANDARD",instance="p1",job="ashlar",state="writable"}'
         values: '10000000-1x1600'
+      - series: 'ashlar_writable_bytes{instance="p1",job="ashlar"}' # small objects halve it
+        values: '6000000x60 3000000x1540'
     promql_expr_test:
       - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
         eval_time: 8h
@@ -37,7 +39,7 @@ tests:
     input_series:
       - series: 'ashlar_verdict{instance="p1",job="ashlar",verdict="HEALTHY"}'
         values: '1x1600'
-      - series: 'ashlar_writable_bytes{instance="p1",job="ashlar"}'
+      - series: 'ashlar_class_raw_bytes{class="STANDARD",instance="p1",job="ashlar",state="writable"}'
         values: '10000-1x1600'
     promql_expr_test:
       - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
