@@ -176,8 +176,8 @@ func slotsOf(m *topology.Map, code ashlar.Code) []int {
 	return slots
 }
 
-// tableCapacity judges the disks of one table of a formed map. What other tables have on them counts as stored.
-// The room is nil if it is not known.
+// tableCapacity evaluates the disks of one table of a formed map. What other tables have on them counts as stored.
+// The free space is nil if it is not known.
 func tableCapacity(m *topology.Map, f Facts, t *seats, table int) (Capacity, *Room) {
 	if m.Table(table).Large.K == 0 {
 		return Capacity{}, nil
@@ -201,15 +201,15 @@ func tableCapacity(m *topology.Map, f Facts, t *seats, table int) (Capacity, *Ro
 	c.StoredBytes = uint64(math.Round(stored)) + storedBytes(r.m, table, unreported, f.Stored)
 	r.weigh(heldIn(m, f, table))
 	c.UsableBytes = r.usable()
-	room := r.room(c.UsableBytes)
+	space := r.room(c.UsableBytes)
 	switch {
-	case room == nil:
+	case space == nil:
 	case stored > 0: // it may have cost more or less than what is to come
-		c.UsableBytes = c.StoredBytes + room.IntactBytes() + room.ReclaimableBytes
+		c.UsableBytes = c.StoredBytes + space.IntactBytes() + space.ReclaimableBytes
 	default: // short objects lie closer than whole stripes
-		c.UsableBytes = max(c.UsableBytes, c.StoredBytes+room.IntactBytes())
+		c.UsableBytes = max(c.UsableBytes, c.StoredBytes+space.IntactBytes())
 	}
-	return c, room
+	return c, space
 }
 
 // UsableForContent returns how much of the content that STANDARD has now fits the empty disks of a formed map.

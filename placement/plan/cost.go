@@ -84,7 +84,8 @@ func changeSizes(m *topology.Map, f health.Facts) func(layout.Change) health.Wor
 	return func(c layout.Change) health.Work { return sizes[c.From] }
 }
 
-// positionSizes is for hosts of version 6. It returns what each disk holds for one position. One that reports nothing counts as an average one.
+// positionSizes is for hosts of version 6. It returns what each disk holds for one position.
+// One that reports nothing counts as an average one.
 func positionSizes(m *topology.Map, f health.Facts) []health.Work {
 	divide := func(w health.Work, by int) health.Work {
 		n := uint64(max(by, 1))

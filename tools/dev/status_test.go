@@ -71,6 +71,11 @@ func sameStatus(t *testing.T, p *dev.Processes, verdict health.Verdict, reads, w
 		s.Capacity = health.Capacity{}                                           // usage moves
 		s.Scrub.LastSeconds, s.Scrub.DueSeconds, s.Scrub.OldestSeconds = 0, 0, 0 // as time does
 		s.Journal = nil                                                          // and its lag
+		s.Room = nil                                                             // the journal takes free space
+		for i := range s.Classes {
+			c := &s.Classes[i]
+			c.Capacity, c.UsableBytes, c.Room = health.Capacity{}, 0, nil
+		}
 		b, err := json.Marshal(s)
 		if err != nil {
 			return err

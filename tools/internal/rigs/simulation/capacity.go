@@ -59,14 +59,14 @@ func (w *world) doubtFreeSpace(m *topology.Map, st *health.Status) (all []doubt)
 		}
 	}
 	for _, c := range st.Classes {
-		for table, room := range map[uint8]*health.Room{c.SmallTable: c.SmallRoom, c.Table: c.Room} {
+		for table, promised := range map[uint8]*health.Room{c.SmallTable: c.SmallRoom, c.Table: c.Room} {
 			user, raw := w.costOf(m, table)
-			if room == nil || room.DisksFull > 0 || raw < float64(size)/100 { // too little to stand for what is to come
+			if promised == nil || promised.DisksFull > 0 || raw < float64(size)/100 { // too little to stand for what is to come
 				continue
 			}
-			if fits := float64(free) * user / raw; float64(room.IntactBytes()) > fits*(1+capacityMargin) {
+			if fits := float64(free) * user / raw; float64(promised.IntactBytes()) > fits*(1+capacityMargin) {
 				all = append(all, doubt{HonestStatus, fmt.Sprint("free space of table ", table), searchLag, func() string {
-					return fmt.Sprintf("status says that %d bytes are free in class %s, but only %.0f fit", room.IntactBytes(), c.Name, fits)
+					return fmt.Sprintf("status says that %d bytes are free in class %s, but only %.0f fit", promised.IntactBytes(), c.Name, fits)
 				}})
 			}
 		}
