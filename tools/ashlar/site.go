@@ -205,6 +205,6 @@ more than 20 seconds, the command fails and changes nothing.
 This cannot be undone: "ashlar site add" accepts only an empty standby.`,
 		Example: "  ashlar site remove",
 	}
-	force := cmd.Flags().Bool("accept-missing-writes", false, "leave although the standby may lack the last writes of the primary")
+	force := cmd.Flags().Bool("accept-missing-writes", false, "leave although the last writes of the primary may be missing at the standby")
 	return onSite(cmd, false, func(ctx context.Context, c *sites.Command, _ []string) error { return c.Remove(ctx, *force) })
 }
