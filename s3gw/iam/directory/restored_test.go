@@ -46,7 +46,8 @@ func TestAForgottenKeyDoesNotEndOthersWithItsHash(t *testing.T) {
 	for _, r := range w.allRows(t) {
 		partial.See(r.Key, r.Value)
 	}
-	if w.restore(t, undo); w.secretInUse(t, id) != "" {
+	w.restore(t, undo)
+	if w.secretInUse(t, id) != "" {
 		t.Error("a key that may have been deleted works")
 	}
 	must(t, w.one.SetKey(ctx, w.home, "ann", id, true))
@@ -72,7 +73,8 @@ func TestARestoreAfterAReplacementByVersion6(t *testing.T) {
 			ch.drop(revokedRow(w.home, "app"))
 			return nil
 		}))
-		if report := w.restore(t, backup); w.secretInUse(t, "app") != works {
+		report := w.restore(t, backup)
+		if w.secretInUse(t, "app") != works {
 			t.Errorf("%s: want the secret %q after %q", secret, works, report)
 		}
 		must(t, w.provide(t, secret, time.Time{}))

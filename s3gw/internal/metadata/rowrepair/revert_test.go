@@ -255,7 +255,8 @@ func TestRevertPassesAFullEventQueue(t *testing.T) {
 	r.Events().SetMax(1)
 	r.Clock.Advance(notifyqueue.LookEvery)
 	Want(t, Unput(r.Ctx, r.Store, "b", "k", store.Conditions{}), store.ErrQueueFull)
-	if plan := r.revert(func() {}); r.state() != earlier {
+	plan := r.revert(func() {})
+	if r.state() != earlier {
 		t.Errorf("the key is %.40q: %+v", r.state(), plan[0])
 	}
 }
