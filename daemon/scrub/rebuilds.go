@@ -86,7 +86,8 @@ const yieldMax = time.Second
 
 // paceAsRebuild waits until a rebuild could handle n more bytes. By default that has no budget.
 func (d *disk) paceAsRebuild(ctx context.Context, n int) {
-	if now := d.cfg.clock.now(); d.cfg.Yields != nil && d.cfg.Yields() {
+	now := d.cfg.clock.now()
+	if d.cfg.Yields != nil && d.cfg.Yields() {
 		d.cfg.clock.wait(ctx, now.Add(min((inflight.Yield-1)*now.Sub(d.worked), yieldMax)))
 	}
 	d.cfg.Spend(ctx, n)
