@@ -68,6 +68,29 @@ func (h *Handoffs) InsteadOfFull(i int) (topology.DiskNum, bool) {
 	return n, found
 }
 
+// ClaimUnavailable is for a piece that InsteadOfFull has no disk for. It reports whether a disk with space would
+// suit piece i, if it were not offline or taken during an outage. Such a disk counts for only one piece.
+func (h *Handoffs) ClaimUnavailable(i int, hasSpace func(topology.DiskNum) bool) bool {
+	if i >= len(h.lasting) {
+		return false
+	}
+	others, with := slices.Delete(slices.Clone(h.lasting), i, i+1), slices.Clone(h.lasting)
+	for num := range h.m.Disks {
+		n, d := topology.DiskNum(num), &h.m.Disks[num]
+		host := h.m.Host(d.Host)
+		leaving := d.Drain || d.State == topology.DiskOut || host == nil || host.State == topology.HostOut
+		if leaving || !hasSpace(n) || slices.Contains(h.positions, n) || slices.Contains(others, n) {
+			continue
+		}
+		with[i] = n
+		if h.m.SpreadsAsWell(h.code, with, h.positions) {
+			h.Holds(n, i)
+			return true
+		}
+	}
+	return false
+}
+
 // choose prefers the host, and then the zone, with the fewest holders. Among equals, nearly full disks come last,
 // and the stripe's id decides, so that all disks get their share. Disks of another medium come after those, and
 // draining, slow or failing ones last.

@@ -56,6 +56,7 @@ type flight struct {
 	handoffs  *locate.Handoffs // nil until one is needed
 	forOutage bool             // a piece was handed off although its position is not full
 	strays    []stray
+	space     map[topology.DiskNum]bool // of the handoff disks that have responded; nil like handoffs
 }
 
 // pieceState is the progress of one piece.
@@ -186,6 +187,9 @@ func (f *flight) record(l putResult) {
 	full := ashlar.Is(l.err, ashlar.Full)
 	if l.err == nil || full {
 		f.c.overdue.Delete(f.m.Disks[l.on].ID)
+		if l.handoff {
+			f.space[l.on] = !full
+		}
 	}
 	if l.err != nil {
 		p.rejected = p.rejected || full && !l.handoff && !f.journal

@@ -168,3 +168,32 @@ func TestTheJournalNeedsOnlyAQuorumOfDisksWithSpace(t *testing.T) {
 		}
 	})
 }
+
+func TestAnOutageRelaxesTheSpreadOnlyIfItCostsASuitableDisk(t *testing.T) {
+	for name, c := range map[string]struct {
+		full, offline []int
+		accepted      bool
+	}{
+		"a full zone":                   {[]int{0, 3, 6, 9}, nil, false},
+		"the suitable disk is offline":  {[]int{0, 6}, []int{9}, true},
+		"one such disk for two pieces":  {[]int{0, 3, 6}, []int{9}, false},
+		"the offline disk is also full": {[]int{0, 6, 9}, []int{9}, false},
+	} {
+		withFullDisks(t, name, 18, func(t *testing.T, k *cluster) {
+			full := append([]int{12, 15}, c.full...)
+			k.nearlyFull(full...)
+			for _, n := range full {
+				k.disks[n].set(slowly(fault{full: true}))
+			}
+			for _, n := range c.offline {
+				k.edit(func(m *topology.Map) { m.Hosts[n].State = topology.HostDown })
+			}
+			k.disks[1].set(fault{dead: true})
+			k.disks[4].set(fault{dead: true})
+			got, _, err := k.put(t, wire.AckQuorum, ashlar.MiB)
+			if (err == nil) != c.accepted {
+				t.Errorf("pieces are on %v: %v", got, err)
+			}
+		})
+	}
+}

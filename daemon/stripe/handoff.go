@@ -76,14 +76,15 @@ func (f *flight) sendToHandoffDisk(i int) {
 	f.send(i, n, true, func(m *topology.Map) topology.Seat { return locate.Disk(m, n) })
 }
 
-// nextHandoffDisk returns a disk for piece i that has not been tried. If the pieces of offline positions may have
-// taken the suitable ones, a rejected piece goes to any: an outage must not be what fails the write.
+// nextHandoffDisk returns a disk for piece i that has not been tried. A rejected piece goes to an unsuitable one
+// only if an outage has cost it a suitable one with space: an outage must not be what fails the write.
 func (f *flight) nextHandoffDisk(i int) (topology.DiskNum, bool) {
 	if f.handoffs == nil {
 		f.handoffs = locate.NewHandoffs(f.m, f.stripe.ID, f.stripe.Code)
+		f.space = map[topology.DiskNum]bool{}
 	}
 	if f.states[i].rejected {
-		if n, ok := f.handoffs.InsteadOfFull(i); ok || !f.forOutage {
+		if n, ok := f.handoffs.InsteadOfFull(i); ok || !f.forOutage || !f.handoffs.ClaimUnavailable(i, f.hasSpace) {
 			return n, ok
 		}
 	}
@@ -94,6 +95,14 @@ func (f *flight) nextHandoffDisk(i int) (topology.DiskNum, bool) {
 		}
 	}
 	return f.handoffs.Next(holders)
+}
+
+// hasSpace goes by the disk's response to this stripe, or else by the map.
+func (f *flight) hasSpace(n topology.DiskNum) bool {
+	if space, known := f.space[n]; known {
+		return space
+	}
+	return !f.m.Disks[n].NearlyFull
 }
 
 // mayLackSpace reports whether a piece is on its way that may yet turn out to have no disk with space. It no
