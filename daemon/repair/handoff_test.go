@@ -76,3 +76,14 @@ func TestAHandedOffPieceDoesNotOutliveItsStripe(t *testing.T) {
 		}
 	})
 }
+
+func TestAPieceWithoutSpaceDoesNotHoldUpTheOthers(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		s.cfg.Refers = rows(true, nil)
+		s.Store(s.x, 0, 1, 2, 3)
+		s.fill(4, 6)
+		s.try(4, 5)
+		s.wantPiece(5)
+		s.want("after one attempt", Stats{Queued: 1, Failed: 1, Repaired: 1, Bytes: pieceBytes})
+	})
+}
