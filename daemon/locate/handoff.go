@@ -43,7 +43,7 @@ func (h *Handoffs) Holds(n topology.DiskNum, i int) {
 
 // Next returns a disk for a piece whose position is offline. The holders have the stripe's other pieces.
 func (h *Handoffs) Next(holders []topology.DiskNum) (topology.DiskNum, bool) {
-	return h.choose(holders, func(topology.DiskNum) bool { return true })
+	return h.choose(holders, false, func(topology.DiskNum) bool { return true })
 }
 
 // InsteadOfFull returns a disk for piece i, whose position is full. The piece may stay there for months, so
@@ -54,7 +54,7 @@ func (h *Handoffs) InsteadOfFull(i int) (topology.DiskNum, bool) {
 	}
 	others, with := slices.Delete(slices.Clone(h.lasting), i, i+1), slices.Clone(h.lasting)
 	suitable := map[ashlar.HostID]bool{}
-	n, found := h.choose(others, func(n topology.DiskNum) bool {
+	n, found := h.choose(others, true, func(n topology.DiskNum) bool {
 		host := h.m.Disks[n].Host
 		if _, known := suitable[host]; !known {
 			with[i] = n
@@ -93,8 +93,9 @@ func (h *Handoffs) ClaimUnavailable(i int, hasSpace func(topology.DiskNum) bool)
 
 // choose prefers the host, and then the zone, with the fewest holders. Among equals, nearly full disks come last,
 // and the stripe's id decides, so that all disks get their share. Disks of another medium come after those, and
-// draining, slow or failing ones last.
-func (h *Handoffs) choose(holders []topology.DiskNum, suits func(topology.DiskNum) bool) (best topology.DiskNum, found bool) {
+// draining, slow or failing ones last. With spaceFirst, nearly full disks come after those of any medium, host
+// and zone: each takes seconds to reject a piece, and a write has no time to try them all.
+func (h *Handoffs) choose(holders []topology.DiskNum, spaceFirst bool, suits func(topology.DiskNum) bool) (best topology.DiskNum, found bool) {
 	m, hosts, zones := h.m, map[ashlar.HostID]uint64{}, map[string]uint64{}
 	for _, n := range holders {
 		hosts[m.Disks[n].Host]++
@@ -102,20 +103,23 @@ func (h *Handoffs) choose(holders []topology.DiskNum, suits func(topology.DiskNu
 	}
 	group, _ := m.Group(h.id)
 	medium := m.Table(m.TableOf(group)).Medium
-	var least [5]uint64
+	var least [6]uint64
 	for i := range m.Disks {
 		n, d := topology.DiskNum(i), &m.Disks[i]
 		if h.taken[n] || !m.Live(n) {
 			continue
 		}
-		cost := [5]uint64{0, hosts[d.Host], zones[m.Zone(n)], 0, order(h.id, d.ID)}
+		cost := [6]uint64{0, 0, hosts[d.Host], zones[m.Zone(n)], 0, order(h.id, d.ID)}
 		if d.Drain || d.LastResort {
 			cost[0] = 2
-		} else if !medium.Accepts(d.Medium) {
+		} else if spaceFirst && d.NearlyFull {
 			cost[0] = 1
 		}
+		if cost[0] < 2 && !medium.Accepts(d.Medium) {
+			cost[1] = 1
+		}
 		if d.NearlyFull {
-			cost[3] = 1
+			cost[4] = 1
 		}
 		if (!found || slices.Compare(cost[:], least[:]) < 0) && suits(n) {
 			best, least, found = n, cost, true
@@ -127,7 +131,7 @@ func (h *Handoffs) choose(holders []topology.DiskNum, suits func(topology.DiskNu
 	if m.Disks[best].Drain {
 		if emptied := m.Emptied(); emptied[best] {
 			maps.Copy(h.taken, emptied) // a disk that is safe to pull must stay empty
-			return h.choose(holders, suits)
+			return h.choose(holders, spaceFirst, suits)
 		}
 	}
 	h.taken[best] = true
