@@ -39,7 +39,10 @@ func (c *Coordinator) DeleteStripes(ctx context.Context, bucket ashlar.BucketID,
 			if ctx.Err() != nil {
 				return errors.Join(all.Wait(), ashlar.E("stripe: delete", s.ID.String(), ashlar.Unavailable, context.Cause(ctx)))
 			}
-			all.Go(func() error { return c.deleteStripe(ctx, s, call) })
+			all.Go(func() error {
+				c.deleteHandedOff(ctx, s, call)
+				return c.deleteStripe(ctx, s, call)
+			})
 		}
 	}
 	return all.Wait()

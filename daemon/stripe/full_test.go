@@ -197,3 +197,29 @@ func TestAnOutageRelaxesTheSpreadOnlyIfItCostsASuitableDisk(t *testing.T) {
 		})
 	}
 }
+
+func TestADeleteSearchesOnlyIfANearlyFullPositionLacksItsPiece(t *testing.T) {
+	for name, c := range map[string]struct {
+		nearlyFull, full bool
+		looks            int64 // at the position, and at another disk
+	}{
+		"with space":  {false, false, 0},
+		"nearly full": {true, false, 1},
+		"handed off":  {true, true, 3},
+	} {
+		withFullDisks(t, name, 9, func(t *testing.T, k *cluster) {
+			if c.nearlyFull {
+				k.nearlyFull(1)
+			}
+			k.disks[1].set(fault{full: c.full})
+			kept, deleted := randomBytes(ashlar.MiB, 1), k.write(t, "deleted", randomBytes(ashlar.MiB, 2))
+			keptExtent := k.write(t, "kept", kept)
+			synctest.Wait()
+			err := k.c.DeleteStripes(t.Context(), ashlar.BucketID{}, "deleted", []ashlar.Extent{deleted})
+			if looks := k.disks[1].looks.Load() + k.disks[8].looks.Load(); err != nil || k.stored() != 6 || looks != c.looks {
+				t.Errorf("%d pieces are left after %d lookups: %v", k.stored(), looks, err)
+			}
+			k.mustRead(t, "kept", kept, 0, len(kept), keptExtent)
+		})
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"ashlar"
@@ -152,7 +153,48 @@ func (c *Coordinator) deleteFailed(s ashlar.Stripe, strays []stray, call *deleti
 	}
 }
 
-// deleteStrays deletes what a failed upload has left on handoff disks.
+// deleteHandedOff deletes the pieces that are on handoff disks because their positions are full. It comes before
+// the positions, as in deleteUnder. What it misses is an orphan.
+func (c *Coordinator) deleteHandedOff(ctx context.Context, s ashlar.Stripe, call *deletion) {
+	m := c.cfg.Maps()
+	if !m.Formed() || s.ID.IsJournal() || !c.fullPositionLacks(ctx, m, s, call) || !c.find.Search(ctx, s.ID, s.Code.Pieces()) {
+		return
+	}
+	var strays []stray
+	for i := range s.Code.Pieces() {
+		mapped := locate.Piece(m, s.ID, i).Live
+		for _, at := range c.find.Piece(m, s.ID, i).Live {
+			if !slices.Contains(mapped, at) {
+				strays = append(strays, stray{uint8(i), at})
+			}
+		}
+	}
+	if err := c.deleteStrays(ctx, s.ID, strays, call); err != nil {
+		c.cfg.Log.Warn("stripe: pieces of a deleted stripe are left on handoff disks", "stripe", s.ID, "error", err)
+	}
+}
+
+// fullPositionLacks reports whether a nearly full position says within a second that it lacks its piece.
+func (c *Coordinator) fullPositionLacks(ctx context.Context, m *topology.Map, s ashlar.Stripe, call *deletion) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_, group := m.Group(s.ID)
+	for i, n := range group.Disks[:min(len(group.Disks), s.Code.Pieces())] {
+		at := locate.Disk(m, n)
+		if !at.Live || !m.Disks[n].NearlyFull {
+			continue
+		}
+		if _, silent := call.silent.Load(at.Host); silent {
+			continue
+		}
+		if has := locate.Has(ctx, c.cfg.Dial, at, []wire.PieceID{{Stripe: s.ID, Index: uint8(i)}}); slices.Contains(has, false) {
+			return true
+		}
+	}
+	return false
+}
+
+// deleteStrays deletes pieces from handoff disks.
 func (c *Coordinator) deleteStrays(ctx context.Context, id ashlar.StripeID, strays []stray, call *deletion) error {
 	m, err := c.formed("stripe: delete")
 	if err != nil {
