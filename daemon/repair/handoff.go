@@ -5,6 +5,7 @@ package repair
 import (
 	"context"
 	"slices"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/internal/peer"
@@ -12,6 +13,35 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
+
+// parkingBackoff is the pause between looks at pieces that wait for space, which may take months.
+var parkingBackoff = ashlar.Backoff{Min: pauseMin, Max: 15 * time.Minute}
+
+// parking is the rest of a stripe whose missing pieces are all intact on handoff disks. A new map ends it, because
+// a disk may have failed or got space. So does another missing piece.
+type parking struct {
+	epoch ashlar.Epoch
+	until time.Time
+}
+
+func (p parking) holds(m *topology.Map, now time.Time) bool {
+	return p.epoch == m.Epoch && now.Before(p.until)
+}
+
+// park notes that piece i is intact on a handoff disk. The stripe rests once that is so for all missing pieces.
+func (w *work) park(i int) {
+	w.parked[i] = true
+	w.q.mu.Lock()
+	defer w.q.mu.Unlock()
+	if j := w.q.mu.stripes[w.job.missed.Stripe]; j != nil && j.missing == w.parked {
+		j.parking = parking{w.m.Epoch, time.Now().Add(parkingBackoff.Pause(w.job.failures))}
+	}
+}
+
+func (w *work) positionNearlyFull(i int) bool {
+	disk, _ := w.m.DiskByID(w.seat(i).Disk)
+	return disk != nil && disk.NearlyFull
+}
 
 // put stores a piece on one disk.
 func (w *work) put(ctx context.Context, at topology.Seat, piece *wire.Piece) error {

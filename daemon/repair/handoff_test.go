@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/internal/memdisks"
+	"ashlar/placement/topology"
 )
 
 // fill makes some disks reject pieces.
@@ -86,4 +87,40 @@ func TestAPieceWithoutSpaceDoesNotHoldUpTheOthers(t *testing.T) {
 		s.wantPiece(5)
 		s.want("after one attempt", Stats{Queued: 1, Failed: 1, Repaired: 1, Bytes: pieceBytes})
 	})
+}
+
+func TestAHandedOffPieceRestsUntilSomethingChanges(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*scene)
+		within time.Duration
+		piece  int
+	}{
+		"another piece is missing": {func(s *scene) {
+			s.Disks[0].Lose(s.x.Key(0))
+			s.q.Add(s.missed(0))
+		}, 2 * pauseMax, 0},
+		"its handoff disk fails": {func(s *scene) { s.SetState(topology.DiskFailed, 6) }, 2 * pauseMax, 5},
+		"it is lost unnoticed":   {func(s *scene) { s.Disks[6].Lose(s.x.Key(5)) }, parkingBackoff.Max + pauseMax, 5},
+	} {
+		play(t, name, func(t *testing.T, s *scene) {
+			s.cfg.Refers = rows(true, nil)
+			s.Store(s.x, 0, 1, 2, 3, 4)
+			s.Edit(func(m *topology.Map) { m.Disks[5].NearlyFull = true })
+			s.fill(5)
+			s.try(5)
+			sleep(10 * time.Second) // until then, the search from before the handoff is reused
+			writes := len(s.Calls(memdisks.Append))
+			sleep(time.Hour)
+			reads := len(s.Calls(memdisks.Read))
+			sleep(time.Hour)
+			writes, reads = len(s.Calls(memdisks.Append))-writes, len(s.Calls(memdisks.Read))-reads
+			if writes > 0 || reads > 15 {
+				t.Errorf("%d further writes, and %d reads in the second hour", writes, reads)
+			}
+			s.fill()
+			c.change(s)
+			sleep(c.within)
+			s.wantPiece(c.piece)
+		})
+	}
 }

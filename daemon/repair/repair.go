@@ -194,6 +194,7 @@ type job struct {
 	failures int
 	weight   weight
 	impasse  impasse
+	parking  parking
 	tooFew   bool // the last attempt that read the stripe could not rebuild it
 }
 
@@ -303,6 +304,7 @@ func (q *Queue) noteLocked(m stripe.Missed) bool {
 	q.mu.waiting.add(m.Stripe, m.Index, 1)
 	j.count++
 	j.impasse.epoch = 0
+	j.parking = parking{}
 	j.weight.epoch = 0
 	q.mu.pieces++
 	return true

@@ -101,7 +101,7 @@ func (q *Queue) snapshot(m *topology.Map) []task {
 	for _, j := range q.mu.stripes {
 		if target, ok := j.attemptable(m); !ok {
 			delete(q.mu.unreadable, j.missed.Stripe) // no attempt would ever correct it
-		} else if !now.Before(j.next) {
+		} else if !now.Before(j.next) && !j.parking.holds(m, now) {
 			tasks = append(tasks, task{job: *j, target: target, margin: j.margin(m)})
 		}
 	}
