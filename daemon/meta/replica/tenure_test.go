@@ -118,6 +118,7 @@ func TestWhichCallsWaitForTheJournal(t *testing.T) {
 
 func TestAShardWaitsWhileOneOfItsListsHasFewVoters(t *testing.T) {
 	h := &Host{cfg: Config{Journal: func(*Tenure) {}}}
+	h.newest.Store(&topology.Map{})
 	for voters, want := range map[[2]int]bool{{2, 0}: true, {3, 0}: false, {3, 1}: true, {3, 2}: true, {3, 3}: false, {2, 3}: true} {
 		r := &replica{}
 		r.conf.Store(&confSeen{conf: &raftpb.ConfState{Voters: make([]uint64, voters[0]), VotersOutgoing: make([]uint64, voters[1])}})

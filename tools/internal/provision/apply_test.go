@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -20,6 +21,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/metatest"
+	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 	"ashlar/s3gw"
 	"ashlar/s3gw/iam"
@@ -98,7 +100,7 @@ func newSite(t *testing.T, targets ...replicator.Config) *site {
 	s.Ask = func(ctx context.Context, question string, args []string) ([]byte, error) {
 		return operate.Do(ctx, &operate.Cluster{Maps: maps, Meta: s.meta}, question, args)
 	}
-	backend := store.New(s.meta, nil, maps, store.Options{})
+	backend := store.New(s.meta, noDisks{}, maps, store.Options{})
 	t.Cleanup(backend.Close)
 	accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: "root", SecretKey: "root-secret"}, nil)
 	must(t, err)
@@ -309,4 +311,15 @@ func TestRejectedRunsChangeNothing(t *testing.T) {
 	if after := s.export(""); after != before {
 		t.Errorf("the cluster has changed:\n%s", after)
 	}
+}
+
+// noDisks rejects the access log that is delivered when a file turns logging off.
+type noDisks struct{ wire.Stripes }
+
+func (noDisks) WriteStripes(context.Context, wire.WriteRequest, io.Reader) (ashlar.Extent, error) {
+	return ashlar.Extent{}, ashlar.E("write", "", ashlar.Full, errors.New("this store has no disks"))
+}
+
+func (noDisks) DeleteStripes(context.Context, ashlar.BucketID, string, []ashlar.Extent) error {
+	return nil
 }
