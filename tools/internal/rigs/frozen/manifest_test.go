@@ -210,6 +210,9 @@ func (m *machine) compare(p probe) error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.Want)) {
 		have, want := got[name], p.Want[name]
+		if m.Version <= 6 && slices.Equal(have, []string{"10000"}) && (strings.HasSuffix(name, "/MaxParts") || strings.HasSuffix(name, "/MaxUploads")) {
+			continue // with MinIO's answers, later releases announce MinIO's page size
+		}
 		if m.Version == 1 && (strings.HasSuffix(name, "/LastModified") || strings.HasSuffix(name, "/CreationDate")) {
 			have, want = wholeSeconds(have), wholeSeconds(want) // later releases list no milliseconds
 		}
