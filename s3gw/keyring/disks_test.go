@@ -490,3 +490,29 @@ func TestAReplacedHTTPSCADoesNotReturn(t *testing.T) {
 		}
 	})
 }
+
+func TestAGatewayThatIsKilledAfterAMoveHoldsNoKeyBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first := line(KindS3, "first")
+		s := newSite(t, first, 1)
+		g := s.gateways[0]
+		s.start(g)
+		noError(t, g.Check(t.Context()))
+		s.kill(g)
+		_, err := UpdateRoster(t.Context(), s.rows, func(r *Roster) error { r.Gateways[0].Listen = ":9000"; return nil })
+		noError(t, err)
+		s.start(g)
+		synctest.Wait()
+		s.kill(g)
+		if r, _ := ReadRoster(t.Context(), s.rows); len(r.Gateways) != 2 {
+			t.Fatalf("want the kill to come before the previous entry is dropped: %+v", r.Gateways)
+		}
+		g.write(t, first+line(KindS3, "second"))
+		s.start(g)
+		time.Sleep(time.Minute)
+		r, _ := ReadRoster(t.Context(), s.rows)
+		if len(r.Gateways) != 1 || r.Gateways[0].Current.Name != "second" || !r.Gateways[0].Moved.IsZero() {
+			t.Errorf("the entries are %+v; the gateway reports %q", r.Gateways, g.Report().Waiting)
+		}
+	})
+}

@@ -99,7 +99,7 @@ type member struct {
 	unopposed  map[Key]time.Time // since when nothing holds a pending key back
 	hasPending bool
 	joined     bool
-	entered    time.Time // when this process added the gateway's entry
+	entered    time.Time // when the gateway added its entry
 
 	// needed are the keys that the roster demanded when the gateway last had them all.
 	needed     []Key
@@ -323,12 +323,17 @@ func (m *member) mayHaveMoved() bool { return time.Since(m.entered) < movedFor }
 // share a name, so only a new entry replaces others, and only while no second one is online.
 func (m *member) dropPreviousEntry(r *Roster, c census) {
 	previous := func(g Gateway) bool { return g.Name == m.Self.Name && g.Keyring != "" && !m.Self.is(g) }
+	own := func() *Gateway { return &r.Gateways[slices.IndexFunc(r.Gateways, m.Self.is)] }
+	if moved := own().Moved; m.entered.IsZero() {
+		m.entered = moved
+	}
 	switch {
 	case !slices.ContainsFunc(r.Gateways, previous):
 		m.entered = time.Time{}
 	case m.mayHaveMoved() && c.incomplete == "" && c.count(m.Self.Name) <= 1:
 		r.Gateways = slices.DeleteFunc(r.Gateways, previous)
 	}
+	own().Moved = m.entered.UTC().Truncate(time.Second)
 }
 
 // enter updates the gateway's own entry, and drops those that were not renewed.

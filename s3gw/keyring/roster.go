@@ -84,6 +84,8 @@ type Gateway struct {
 	// Switched is when Current or Default last changed. Seen is renewed every hour.
 	Switched time.Time `json:"switched,omitzero"`
 	Seen     time.Time `json:"seen"`
+	// Moved is when the entry was added beside another of its name. With it, a restarted gateway still drops that one.
+	Moved time.Time `json:"moved,omitzero"`
 }
 
 // is reports whether an entry is that of this gateway.
