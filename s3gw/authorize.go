@@ -38,7 +38,7 @@ type right struct {
 	named bool
 	// atMinIO replaces action for policies with MinIO's rules.
 	atMinIO string
-	// deniedHop is set by judge if only a forwarding header has cost the right.
+	// deniedHop is set if only a forwarding header has cost the right.
 	deniedHop *policy.Hop
 }
 
@@ -310,7 +310,7 @@ func (c *call) judge(r *right) (bool, error) {
 	q := c.question(r, &unknown)
 	q.Below, q.Named, q.MinIO = r.prefix, r.named, c.minioView(r)
 	for from := range q.Senders() {
-		if ok, err := c.judgeSender(r, from, &unknown); !ok {
+		if ok, err := c.evaluateSender(r, from, &unknown); !ok {
 			r.deniedHop = from.Hop()
 			return false, err
 		}
@@ -318,8 +318,8 @@ func (c *call) judge(r *right) (bool, error) {
 	return true, nil
 }
 
-// judgeSender is judge for one of the request's senders. Evaluating q can set unknown.
-func (c *call) judgeSender(r *right, q *policy.Request, unknown *error) (bool, error) {
+// evaluateSender evaluates a right for one of the request's senders. Evaluating q can set unknown.
+func (c *call) evaluateSender(r *right, q *policy.Request, unknown *error) (bool, error) {
 	own := c.who.Judge(q)
 	if own == policy.Allow && c.lacksAuditName(*q) {
 		own = policy.None
