@@ -324,8 +324,8 @@ func (m *member) mayHaveMoved() bool { return time.Since(m.entered) < movedFor }
 func (m *member) dropPreviousEntry(r *Roster, c census) {
 	previous := func(g Gateway) bool { return g.Name == m.Self.Name && g.Keyring != "" && !m.Self.is(g) }
 	own := func() *Gateway { return &r.Gateways[slices.IndexFunc(r.Gateways, m.Self.is)] }
-	if moved := own().Moved; m.entered.IsZero() {
-		m.entered = moved
+	if m.entered.IsZero() {
+		m.entered = own().Moved
 	}
 	switch {
 	case !slices.ContainsFunc(r.Gateways, previous):
