@@ -26,6 +26,11 @@ func TestOkToStop(t *testing.T) {
 		{"repairs wait", []string{"a1"}, nil, func(_ *topology.Map, f *health.Facts) { f.RepairSurvives = &health.Survival{} }, "wait for repair"},
 		{"repairs with slack wait", []string{"a1"}, nil, func(_ *topology.Map, f *health.Facts) { f.RepairSurvives = &health.Survival{Disks: 1, Hosts: 1} }, ""},
 		{"a host has just returned", []string{"a1"}, nil, func(_ *topology.Map, f *health.Facts) { f.Unchecked = 1 }, "consistency check"},
+		{"a rebuild is not verified yet", []string{"a1"}, nil, func(_ *topology.Map, f *health.Facts) {
+			disk := f.Disks[9]
+			disk.Scrub.Verifying, disk.Scrub.Percent = true, 40
+			f.Disks[9] = disk
+		}, "being verified: the rebuilt pieces on "},
 		{"another member is offline", []string{"a1"}, []string{"p1"}, func(_ *topology.Map, f *health.Facts) { f.Members[1].Voting = false }, "placement quorum"},
 	} {
 		m := cluster(t, 64, wide, 2, 2, 2)
