@@ -1,6 +1,7 @@
 package locate
 
 import (
+	"encoding/binary"
 	"maps"
 	"slices"
 
@@ -47,25 +48,87 @@ func (h *Handoffs) Next(holders []topology.DiskNum) (topology.DiskNum, bool) {
 }
 
 // InsteadOfFull returns a disk for piece i, whose position is full. The piece may stay there for months, so
-// the stripe must survive as many lost hosts and zones as at its positions.
+// the stripe must survive as many lost drives, machines and zones as at its positions.
 func (h *Handoffs) InsteadOfFull(i int) (topology.DiskNum, bool) {
 	if i >= len(h.lasting) {
 		return 0, false
 	}
-	others, with := slices.Delete(slices.Clone(h.lasting), i, i+1), slices.Clone(h.lasting)
-	suitable := map[ashlar.HostID]bool{}
-	n, found := h.choose(others, true, func(n topology.DiskNum) bool {
-		host := h.m.Disks[n].Host
-		if _, known := suitable[host]; !known {
-			with[i] = n
-			suitable[host] = h.m.SpreadsAsWell(h.code, with, h.positions)
-		}
-		return suitable[host]
-	})
+	return h.hold(i, h.suits(i))
+}
+
+// Anywhere is InsteadOfFull for an acknowledged stripe that no disk suits. Any further piece protects it from
+// one more lost disk.
+func (h *Handoffs) Anywhere(i int) (topology.DiskNum, bool) {
+	if i >= len(h.lasting) {
+		return 0, false
+	}
+	return h.hold(i, func(topology.DiskNum) bool { return true })
+}
+
+func (h *Handoffs) hold(i int, suits func(topology.DiskNum) bool) (topology.DiskNum, bool) {
+	n, found := h.choose(h.others(i), true, suits)
 	if found {
 		h.Holds(n, i)
 	}
 	return n, found
+}
+
+// others returns the disks of all pieces but piece i.
+func (h *Handoffs) others(i int) []topology.DiskNum {
+	return slices.Delete(slices.Clone(h.lasting), i, i+1)
+}
+
+// suits returns the test whether piece i keeps the stripe's spread on a disk.
+func (h *Handoffs) suits(i int) func(topology.DiskNum) bool {
+	others, with := h.others(i), slices.Clone(h.lasting)
+	byHost := map[ashlar.HostID]bool{} // for the disks that share no drive with the others
+	return func(n topology.DiskNum) bool {
+		host := h.m.Disks[n].Host
+		with[i] = n
+		switch suits, known := byHost[host]; {
+		case sharing(n, others, h.m.SameDrive) > 0:
+			return h.m.SpreadsAsWell(h.code, with, h.positions)
+		case known:
+			return suits
+		}
+		byHost[host] = h.m.SpreadsAsWell(h.code, with, h.positions)
+		return byHost[host]
+	}
+}
+
+// sharing counts the holders that fail together with a disk.
+func sharing(n topology.DiskNum, holders []topology.DiskNum, together func(a, b topology.DiskNum) bool) (count uint64) {
+	for _, holder := range holders {
+		if together(n, holder) {
+			count++
+		}
+	}
+	return count
+}
+
+// ClaimSpare reports whether a live disk with space would suit piece i. Such a disk counts for only one piece.
+// Most writes ask, so it takes the first, and begins beside the position, where one is likeliest.
+func (h *Handoffs) ClaimSpare(i int, hasSpace func(topology.DiskNum) bool) bool {
+	if i >= len(h.lasting) {
+		return false
+	}
+	m, position := h.m, h.lasting[i]
+	var suits func(topology.DiskNum) bool
+	for step := range len(m.Disks) {
+		n := topology.DiskNum((int(position) + step) % len(m.Disks))
+		if h.taken[n] || m.Disks[n].Drain || !m.Live(n) || !hasSpace(n) {
+			continue
+		}
+		beside := m.Disks[n].Host == m.Disks[position].Host && sharing(n, h.lasting, m.SameDrive) == 0
+		if !beside && suits == nil {
+			suits = h.suits(i)
+		}
+		if beside || suits(n) {
+			h.Holds(n, i)
+			return true
+		}
+	}
+	return false
 }
 
 // ClaimUnavailable is for a piece that InsteadOfFull has no disk for. It reports whether a disk with space would
@@ -74,7 +137,7 @@ func (h *Handoffs) ClaimUnavailable(i int, hasSpace func(topology.DiskNum) bool)
 	if i >= len(h.lasting) {
 		return false
 	}
-	others, with := slices.Delete(slices.Clone(h.lasting), i, i+1), slices.Clone(h.lasting)
+	others, suits := h.others(i), h.suits(i)
 	for num := range h.m.Disks {
 		n, d := topology.DiskNum(num), &h.m.Disks[num]
 		host := h.m.Host(d.Host)
@@ -82,8 +145,7 @@ func (h *Handoffs) ClaimUnavailable(i int, hasSpace func(topology.DiskNum) bool)
 		if leaving || !hasSpace(n) || slices.Contains(h.positions, n) || slices.Contains(others, n) {
 			continue
 		}
-		with[i] = n
-		if h.m.SpreadsAsWell(h.code, with, h.positions) {
+		if suits(n) {
 			h.Holds(n, i)
 			return true
 		}
@@ -91,25 +153,39 @@ func (h *Handoffs) ClaimUnavailable(i int, hasSpace func(topology.DiskNum) bool)
 	return false
 }
 
-// choose prefers the host, and then the zone, with the fewest holders. Among equals, nearly full disks come last,
-// and the stripe's id decides, so that all disks get their share. Disks of another medium come after those, and
-// draining, slow or failing ones last. With spaceFirst, nearly full disks come after those of any medium, host
-// and zone: each takes seconds to reject a piece, and a write has no time to try them all.
+// choose prefers the machine, then the drive, host and zone with the fewest holders. Among equals, nearly full disks
+// come last, and the stripe's id decides, so that all disks get their share. Disks of another medium come after those,
+// and draining, slow or failing ones last.
+//
+// With spaceFirst, nearly full disks come after all others that work: each takes seconds to reject a piece, and a write
+// has no time to try them all. The placement group then decides among equals, so that its stripes lie on the same disks,
+// and repair can watch one of them for all.
 func (h *Handoffs) choose(holders []topology.DiskNum, spaceFirst bool, suits func(topology.DiskNum) bool) (best topology.DiskNum, found bool) {
-	m, hosts, zones := h.m, map[ashlar.HostID]uint64{}, map[string]uint64{}
+	m, machines, hosts, zones := h.m, map[ashlar.HostID]uint64{}, map[ashlar.HostID]uint64{}, map[string]uint64{}
 	for _, n := range holders {
 		hosts[m.Disks[n].Host]++
 		zones[m.Zone(n)]++
 	}
 	group, _ := m.Group(h.id)
 	medium := m.Table(m.TableOf(group)).Medium
-	var least [6]uint64
+	rank := h.id
+	if spaceFirst {
+		rank = ashlar.StripeID{}
+		binary.BigEndian.PutUint64(rank[:], uint64(group))
+	}
+	var least [8]uint64
 	for i := range m.Disks {
 		n, d := topology.DiskNum(i), &m.Disks[i]
 		if h.taken[n] || !m.Live(n) {
 			continue
 		}
-		cost := [6]uint64{0, 0, hosts[d.Host], zones[m.Zone(n)], 0, order(h.id, d.ID)}
+		if _, known := machines[d.Host]; !known {
+			machines[d.Host] = sharing(n, holders, m.SameMachine)
+		}
+		cost := [8]uint64{0, 0, machines[d.Host], 0, hosts[d.Host], zones[m.Zone(n)], 0, order(rank, d.ID)}
+		if machines[d.Host] > 0 {
+			cost[3] = sharing(n, holders, m.SameDrive)
+		}
 		if d.Drain || d.LastResort {
 			cost[0] = 2
 		} else if spaceFirst && d.NearlyFull {
@@ -119,7 +195,7 @@ func (h *Handoffs) choose(holders []topology.DiskNum, spaceFirst bool, suits fun
 			cost[1] = 1
 		}
 		if d.NearlyFull {
-			cost[4] = 1
+			cost[6] = 1
 		}
 		if (!found || slices.Compare(cost[:], least[:]) < 0) && suits(n) {
 			best, least, found = n, cost, true
@@ -138,7 +214,7 @@ func (h *Handoffs) choose(holders []topology.DiskNum, spaceFirst bool, suits fun
 	return best, true
 }
 
-// order ranks the disks pseudo-randomly, and differently for each stripe.
+// order ranks the disks pseudo-randomly, and differently for each id.
 func order(s ashlar.StripeID, d ashlar.DiskID) uint64 {
 	var b [len(s) + len(d)]byte
 	copy(b[copy(b[:], s[:]):], d[:])

@@ -43,12 +43,19 @@ func (r *rooms) handsOff(g *topology.Group, full func(topology.DiskNum) bool) bo
 		unused := func(n topology.DiskNum) bool { return !slices.Contains(positions, n) && !slices.Contains(disks, n) }
 		for i, position := range positions {
 			takeOver := func(ofHost []topology.DiskNum) bool {
-				at := slices.IndexFunc(ofHost, unused)
-				if at < 0 {
-					return false
+				for _, n := range ofHost {
+					if !unused(n) {
+						continue
+					}
+					disks[i] = n
+					if r.m.SpreadsAsWell(code, disks, positions) {
+						return true
+					}
+					if !slices.ContainsFunc(disks, func(other topology.DiskNum) bool { return other != n && r.m.SameDrive(n, other) }) {
+						break // it fails for its host, as the others would
+					}
 				}
-				disks[i] = ofHost[at]
-				return r.m.SpreadsAsWell(code, disks, positions)
+				return false
 			}
 			if full(position) && !slices.ContainsFunc(r.withSpace(), takeOver) {
 				return false

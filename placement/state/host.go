@@ -276,6 +276,9 @@ func (s *Machine) takeDisk(now time.Time, host ashlar.HostID, r Disk) bool {
 	if r.Drive.Slot != "" || !r.Failed {
 		set(s, func(m *topology.Map) *string { return &m.Disks[i].Bay }, r.Drive.Slot)
 	}
+	if !r.Failed {
+		set(s, func(m *topology.Map) *topology.Drives { return &m.Disks[i].Drives }, r.Drive.Below)
+	}
 	if s.compare(i, r); known {
 		s.checkUnheard(i, r, s.heard[host].restarted)
 	}

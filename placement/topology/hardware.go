@@ -21,7 +21,30 @@ func (d Drives) Names() []string {
 
 // Overlap reports whether a drive is in both. They must be of one kernel.
 func (d Drives) Overlap(other Drives) bool {
-	return slices.ContainsFunc(d.Names(), func(name string) bool { return slices.Contains(other.Names(), name) })
+	for name := range strings.SplitSeq(string(d), "\n") {
+		for otherName := range strings.SplitSeq(string(other), "\n") {
+			if name == otherName && name != "" {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// SameDrive reports whether two disks are known to be lost with one drive.
+func (m *Map) SameDrive(a, b DiskNum) bool {
+	x, y := &m.Disks[a], &m.Disks[b]
+	if !x.Drives.Overlap(y.Drives) {
+		return a == b
+	}
+	h, other := m.Host(x.Host), m.Host(y.Host)
+	return x.Host == y.Host || h != nil && other != nil && h.Kernel != "" && h.Kernel == other.Kernel
+}
+
+// SameMachine reports whether two disks are known to be lost with one machine.
+func (m *Map) SameMachine(a, b DiskNum) bool {
+	h, other := m.Host(m.Disks[a].Host), m.Host(m.Disks[b].Host)
+	return m.Disks[a].Host == m.Disks[b].Host || h != nil && other != nil && h.SharesMachine(other)
 }
 
 // SharesMachine reports whether the two hosts are known to fail together.

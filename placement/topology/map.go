@@ -125,6 +125,8 @@ type Disk struct {
 	Returned bool
 	// Serial and Bay are the last that its host reported. They identify a drive that is missing.
 	Serial, Bay string
+	// Drives are those that it is on, as its host's kernel names them.
+	Drives Drives
 }
 
 // ReplacedMark ends the name of a disk whose own name has gone to a new drive.

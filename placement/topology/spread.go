@@ -1,27 +1,47 @@
 package topology
 
 import (
+	"math/bits"
 	"slices"
 
 	"ashlar"
 )
 
-// SpreadsAsWell reports whether a stripe with one piece on each of the disks survives as many lost hosts, and as
-// many lost zones, as on the usual ones.
+// SpreadsAsWell reports whether a stripe with one piece on each of the disks survives as many lost drives, hosts,
+// machines and zones as on the usual ones.
 func (m *Map) SpreadsAsWell(code ashlar.Code, disks, usual []DiskNum) bool {
-	host := func(n DiskNum) ashlar.HostID { return m.Disks[n].Host }
-	return tolerated(code, disks, host) >= tolerated(code, usual, host) && tolerated(code, disks, m.Zone) >= tolerated(code, usual, m.Zone)
+	sameHost := func(a, b DiskNum) bool { return m.Disks[a].Host == m.Disks[b].Host }
+	sameZone := func(a, b DiskNum) bool { return m.Zone(a) == m.Zone(b) }
+	for _, together := range []func(a, b DiskNum) bool{sameHost, sameZone, m.SameMachine, m.SameDrive} {
+		if tolerated(code, disks, together) < tolerated(code, usual, together) {
+			return false
+		}
+	}
+	return true
 }
 
-// tolerated returns how many failure domains the stripe can lose, whichever they are.
-func tolerated[D comparable](code ashlar.Code, disks []DiskNum, domainOf func(DiskNum) D) (lost int) {
-	domains, pieces := make([]D, 0, ashlar.PiecesMax), make([]int, 0, ashlar.PiecesMax)
-	for _, n := range disks {
-		domain := domainOf(n)
-		if i := slices.Index(domains, domain); i >= 0 {
-			pieces[i]++
-		} else {
-			domains, pieces = append(domains, domain), append(pieces, 1)
+// tolerated returns how many failure domains the stripe can lose, whichever they are. A disk that fails together
+// with several domains joins them.
+func tolerated(code ashlar.Code, disks []DiskNum, together func(a, b DiskNum) bool) (lost int) {
+	domains := make([]uint64, 0, ashlar.PiecesMax) // bit i is piece i
+	for i, n := range disks {
+		var joined uint64 = 1 << i
+		for earlier := range i {
+			if together(n, disks[earlier]) {
+				joined |= 1 << earlier
+			}
+		}
+		for d, domain := range domains {
+			if domain&joined != 0 {
+				joined, domains[d] = joined|domain, 0
+			}
+		}
+		domains = append(domains, joined)
+	}
+	pieces := make([]int, 0, ashlar.PiecesMax)
+	for _, domain := range domains {
+		if domain != 0 {
+			pieces = append(pieces, bits.OnesCount64(domain))
 		}
 	}
 	slices.Sort(pieces)

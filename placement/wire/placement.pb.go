@@ -7200,8 +7200,9 @@ type Disk struct {
 	ScrubRequestedUnixNanos   int64  `protobuf:"varint,30,opt,name=scrub_requested_unix_nanos,json=scrubRequestedUnixNanos,proto3" json:"scrub_requested_unix_nanos,omitempty"`
 	ScrubPausedUntilUnixNanos int64  `protobuf:"varint,31,opt,name=scrub_paused_until_unix_nanos,json=scrubPausedUntilUnixNanos,proto3" json:"scrub_paused_until_unix_nanos,omitempty"`
 	Returned                  bool   `protobuf:"varint,32,opt,name=returned,proto3" json:"returned,omitempty"`
-	// A leader of version 6 drops this.
-	NearlyFull    bool `protobuf:"varint,40,opt,name=nearly_full,json=nearlyFull,proto3" json:"nearly_full,omitempty"`
+	// A leader of version 6 drops these.
+	NearlyFull    bool   `protobuf:"varint,40,opt,name=nearly_full,json=nearlyFull,proto3" json:"nearly_full,omitempty"`
+	Drives        string `protobuf:"bytes,41,opt,name=drives,proto3" json:"drives,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7402,6 +7403,13 @@ func (x *Disk) GetNearlyFull() bool {
 		return x.NearlyFull
 	}
 	return false
+}
+
+func (x *Disk) GetDrives() string {
+	if x != nil {
+		return x.Drives
+	}
+	return ""
 }
 
 type Group struct {
@@ -8559,7 +8567,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x04lost\x18\f \x01(\bR\x04lost\x12\x14\n" +
 	"\x05level\x18\x0e \x01(\rR\x05level\x12\x18\n" +
 	"\amachine\x18\x0f \x01(\tR\amachine\x12\x16\n" +
-	"\x06kernel\x18\x10 \x01(\tR\x06kernel\"\xee\x05\n" +
+	"\x06kernel\x18\x10 \x01(\tR\x06kernel\"\x86\x06\n" +
 	"\x04Disk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\x12\x12\n" +
@@ -8590,7 +8598,8 @@ const file_placement_proto_rawDesc = "" +
 	"\x1dscrub_paused_until_unix_nanos\x18\x1f \x01(\x03R\x19scrubPausedUntilUnixNanos\x12\x1a\n" +
 	"\breturned\x18  \x01(\bR\breturned\x12\x1f\n" +
 	"\vnearly_full\x18( \x01(\bR\n" +
-	"nearlyFull\"d\n" +
+	"nearlyFull\x12\x16\n" +
+	"\x06drives\x18) \x01(\tR\x06drives\"d\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05disks\x18\x01 \x03(\rR\x05disks\x12\x14\n" +
 	"\x05moved\x18\x02 \x01(\x04R\x05moved\x12/\n" +
