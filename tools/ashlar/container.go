@@ -206,8 +206,8 @@ func containerRestoreCommand() *cobra.Command {
 Run this inside a running container; in a cluster, all must run. The command asks, and stops S3 in
 all containers until it is done. If all metadata shards serve, it first backs up the present state,
 so that you can undo the restore. Otherwise its question warns that there will be no such backup,
-and it continues without --accept-data-loss. Before it asks, it names the newer objects that will no
-longer be listed. If objects of the backup are no longer on the disks, or cannot be checked, it needs
+and it continues without --accept-data-loss. Before it asks, it names the newer objects that it will
+hide. If objects of the backup are missing from the disks, or cannot be checked, it needs
 --accept-unreadable-objects. Without a terminal, it needs --yes. Without FILE, it names the backups
 on this container's volume. FILE "-" is standard input.
 

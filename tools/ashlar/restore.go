@@ -50,7 +50,7 @@ empty directories, run this command, and start the daemons while it waits. Hosts
 name and disks by label. A quorum that already has a host is rejected with exit code 3.
 
 Before the restored metadata serves, the command names the newer objects that it hides, and asks.
-Without a terminal, it needs --yes. If objects of the backup are no longer on the disks, or need
+Without a terminal, it needs --yes. If objects of the backup are missing from the disks, or need
 disks that do not respond, it needs --accept-unreadable-objects.
 
 If the restore is interrupted, run it again. Previous metadata directories are kept. Access keys and

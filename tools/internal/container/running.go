@@ -285,7 +285,7 @@ func (r *Running) restore(ctx context.Context, info backup.Info, steps RestoreSt
 		return denied("nothing was changed, because the placement quorum has no leader: the backup's objects cannot be checked, " +
 			"and the present state cannot be backed up. Run `ashlar recover`, which loses less, or add --accept-unreadable-objects")
 	}
-	question := fmt.Sprintf("The store goes back to %s, and serves nothing meanwhile. Later objects are no longer listed, and later changes of users and keys are undone, except that revoked keys stay revoked.", info.Created.UTC().Format(time.DateTime+" MST"))
+	question := fmt.Sprintf("The store goes back to %s, and serves nothing meanwhile. Later objects are hidden, and later changes of users and keys are undone, except that revoked keys stay revoked.", info.Created.UTC().Format(time.DateTime+" MST"))
 	if !undo {
 		question += " The present state is not backed up first."
 	}

@@ -80,7 +80,7 @@ func (c *container) sealVolume(ctx context.Context) error {
 	} else if key := c.env.supplied.Current; !secrets.IsCurrent(before) && key != nil {
 		c.Say("Sealing the keyring and the private keys with %s. From now on, the container does not start without that key.", key.From)
 	} else if !secrets.IsCurrent(before) {
-		c.Say("Warning: no variable supplies a key any more, so the keyring is stored unencrypted.")
+		c.Say("Warning: no variable supplies a key, so the keyring is stored unencrypted.")
 	}
 	for _, file := range c.keyringFiles() {
 		err := reseal(file)

@@ -248,11 +248,11 @@ func (c *comparison) conclude() Effect {
 			c.say("%s %s.", ui.Count(n, "object version"), text)
 		}
 	}
-	total(c.Unreadable, "of the backup would be listed, but unreadable: the disks no longer have the data")
+	total(c.Unreadable, "of the backup would be listed, but unreadable: the data is missing from the disks")
 	total(c.Unverified, "of the backup cannot be checked, because disks do not respond")
-	total(c.Hidden, "from after the backup would no longer be listed")
+	total(c.Hidden, "from after the backup would be hidden")
 	if c.Uncounted {
-		c.say("Some of the present metadata cannot be read, so further objects may no longer be listed.")
+		c.say("Some of the present metadata cannot be read, so further objects may be hidden.")
 	}
 	return c.Effect
 }
