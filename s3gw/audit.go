@@ -128,7 +128,7 @@ func (c *call) auditBucket(a *access) {
 	case c.change != nil && a.Name == string(c.bucket):
 		owner := c.foreignOwner(a)
 		c.change.Amend(func(r *audit.Record) { r.Owner = owner })
-	case a.audited && c.s.audit != nil && c.running == 0:
+	case (a.audited || a.logging != nil) && c.s.audit != nil && c.running == 0: // both keep records in memory
 		c.s.audit.Prepare(c.started)
 	}
 }

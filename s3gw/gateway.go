@@ -502,9 +502,6 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	if opt.Splits != nil {
 		opt.Splits.ReportStalledPartition(backend.StalledRelocation)
 	}
-	if opt.ReportJobs != nil {
-		opt.ReportJobs(func() string { return failingJob(backend) })
-	}
 	nameSubjects(backend)
 	targets, closeTargets, err := openTargets(opt.Targets, cmp.Or(opt.Region, usEast1))
 	if err != nil {
@@ -544,6 +541,9 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	opt.sites = opt.openSites(backend, storeOpt.RecordFormats)
 	opt.recordFormats = storeOpt.RecordFormats
 	gateway := New(opt) // before the jobs, which use its meter
+	if opt.ReportJobs != nil {
+		opt.ReportJobs(func() string { return gateway.failingJob(backend) })
+	}
 	if opt.ReportQueues != nil {
 		opt.ReportQueues(func() health.QueueReport { return gateway.queueReport(backend) })
 	}

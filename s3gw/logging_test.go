@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/reports/accesslog"
 	"ashlar/s3gw/store"
+	"ashlar/s3gw/store/row"
 )
 
 func loggingDocument(in string) string {
@@ -172,6 +174,45 @@ func TestAccessLogIsNotForced(t *testing.T) {
 	deliver()
 	if _, lines := g.logged(t); len(lines) != 1 {
 		t.Errorf("%d lines, want 1: the other one must not be delivered", len(lines))
+	}
+}
+
+// The audit log turns the marker of a gateway that has died into audit:RecordingInterrupted.
+func TestAccessLogLeavesAMarkerForAKill(t *testing.T) {
+	w, rows := auditedTown(t)
+	markers := func() int {
+		t.Helper()
+		page, err := rows.Scan(t.Context(), 0, meta.ScanRequest{Start: row.AuditKey('j', nil), End: row.AuditKey('j'+1, nil), Limit: 9})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return len(page.Rows)
+	}
+	w.fill(t, rootOfHome)
+	w.logTarget(t)
+	w.do(t, testCall{method: "PUT", target: "/bucket?logging", body: logTo("logs", "")}).want(t, 200, "")
+	before := markers()
+	w.as(t, rootOfHome, "GET", "/bucket/key", "").want(t, 200, "")
+	if after := markers(); before != 0 || after != 1 {
+		t.Errorf("%d markers before the first logged request, and %d after it", before, after)
+	}
+}
+
+func TestAccessLogThatIsRejectedIsAFailingJob(t *testing.T) {
+	var late atomic.Int64
+	g := startReal(t, "bucket", func(o *Options) {
+		o.Clock = func() time.Time { return time.Now().Add(time.Duration(late.Load())) }
+	})
+	g.logTarget(t)
+	g.do(t, testCall{method: "PUT", target: "/bucket?logging", body: logTo("logs", "")}).want(t, 200, "")
+	g.do(t, testCall{method: "DELETE", target: "/logs?policy"}).want(t, 204, "")
+	for _, want := range []string{"^$", "^access-log: the lines of the bucket bucket cannot be written: .*target bucket"} {
+		g.do(t, testCall{method: "GET", target: "/bucket?acl"}).want(t, 200, "")
+		g.server.accessLog.DeliverAll(t.Context())
+		if got := g.server.failingJob(g.server.replicas); !regexp.MustCompile(want).MatchString(got) {
+			t.Errorf("the gateway reports %q, want %s", got, want)
+		}
+		late.Add(int64(2 * time.Minute))
 	}
 }
 

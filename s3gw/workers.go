@@ -62,7 +62,7 @@ func (s *Server) inventoryReporter(opt *Options) *inventory.Reporter {
 }
 
 // failingJob names a job that keeps failing, and the cause. Splits and events have health codes of their own.
-func failingJob(backend *store.Store) string {
+func (s *Server) failingJob(backend *store.Store) string {
 	name, cause := backend.Jobs().Failing(func(name string) bool {
 		return name != split.Job && name != auditexport.JobName && !notifyqueue.IsSender(name)
 	})
@@ -70,6 +70,9 @@ func failingJob(backend *store.Store) string {
 		name, cause = backend.Jobs().Failing(func(name string) bool { return name == auditexport.JobName })
 	}
 	if name == "" {
+		name, cause = "access-log", s.accessLog.Problem()
+	}
+	if cause == "" {
 		return ""
 	}
 	return name + ": " + cause

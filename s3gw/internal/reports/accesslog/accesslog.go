@@ -4,19 +4,24 @@
 // in memory, which is delivered as one object when it is large or old enough. A batch that the cluster
 // cannot store now is kept for the next round; one that its destination rejects is dropped.
 //
-// The log is best effort, as on AWS: a gateway that crashes loses what it had gathered, and lines that
-// do not fit into its memory are only counted.
+// The log is best effort, as on AWS, because no request waits for it: a gateway that is killed loses the
+// lines of its last AgeMax, and lines that do not fit into its memory are counted. Problem reports both
+// such lines and a destination that keeps failing.
 package accesslog
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"ashlar"
+	"ashlar/internal/parallel"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -26,15 +31,22 @@ import (
 const Setting = "logging"
 
 const (
-	// bytesMax bounds all batches together.
-	bytesMax = 16 << 20
-	// A batch is due when it has batchBytes, or when its first line has waited for AgeMax.
-	batchBytes = 1 << 20
-	AgeMax     = 5 * time.Minute
-	// checkEvery is how often Run looks for batches that are due.
-	checkEvery = 5 * time.Second
+	// bytesMax bounds all batches together. One whose delivery has failed grows only while all have less
+	// than half of that, so that a failing destination costs other buckets no line.
+	bytesMax = 32 << 20
+	// A batch is due when it has batchBytes, when its first line has waited for AgeMax, or when all
+	// batches together have crowdedBytes.
+	batchBytes   = 1 << 20
+	crowdedBytes = bytesMax / 4
+	AgeMax       = 30 * time.Second
+	// checkEvery is how often Run looks for batches that are due, and how long one rests after a failure.
+	checkEvery       = 5 * time.Second
+	deliveriesAtOnce = 16
 	// Timeout bounds one delivery, and also all that are left when the gateway stops.
 	Timeout = 10 * time.Second
+	// Problem names a destination once it has failed for failingAfter, and forgets after reportFor.
+	failingAfter = time.Minute
+	reportFor    = time.Hour
 )
 
 // Config connects a Log. All fields are required.
@@ -52,12 +64,21 @@ type Config struct {
 // Log holds the lines of all buckets until they are delivered.
 type Log struct {
 	config Config
-	full   chan struct{} // wakes Run when a batch has batchBytes
+	grown  chan struct{} // wakes Run after each batchBytes of new lines
 	mu     struct {
 		sync.Mutex
-		batches map[batchKey]*batch
-		bytes   int
+		batches  map[batchKey]*batch
+		bytes    int       // of all batches, including what is being delivered
+		added    int       // bytes since Run was last woken
+		overflow time.Time // when a line last did not fit
+		failures map[ashlar.BucketID]failure
 	}
+}
+
+// failure is a series of failed deliveries of one bucket's lines.
+type failure struct {
+	text        string // of the first, because each change of the report reaches the placement quorum
+	first, last time.Time
 }
 
 type batchKey struct {
@@ -70,57 +91,78 @@ type batch struct {
 	lines   []byte
 	records int
 	since   time.Time
+	sending bool      // a delivery has the first lines
+	retry   time.Time // zero unless the last delivery failed
 }
 
 // New returns a Log, which needs Run.
 func New(config Config) *Log {
-	l := &Log{config: config, full: make(chan struct{}, 1)}
-	l.mu.batches = map[batchKey]*batch{}
+	l := &Log{config: config, grown: make(chan struct{}, 1)}
+	l.mu.batches, l.mu.failures = map[batchKey]*batch{}, map[ashlar.BucketID]failure{}
 	return l
 }
 
-// Add adds the line of a request that ended at now, in UTC.
+// Add adds the line of a request that ended at now, in UTC, or counts it as lost if it does not fit.
 func (l *Log) Add(bucket store.Access, line []byte, now time.Time) {
-	l.add(batchKey{bucket.ID, now.Format(time.DateOnly)}, &batch{bucket: bucket, lines: line, records: 1, since: now})
-}
-
-// add appends more to the batch under key, or counts it as lost if it does not fit.
-func (l *Log) add(key batchKey, more *batch) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.mu.bytes+len(more.lines) > bytesMax {
-		l.config.Lost.Add(float64(more.records))
+	key, limit := batchKey{bucket.ID, now.Format(time.DateOnly)}, bytesMax
+	b := l.mu.batches[key]
+	if b != nil && !b.retry.IsZero() {
+		limit /= 2
+	}
+	if l.mu.bytes+len(line) > limit {
+		l.config.Lost.Inc()
+		l.mu.overflow = now
 		return
 	}
-	b := l.mu.batches[key]
 	if b == nil {
-		b = &batch{since: more.since}
+		b = &batch{since: now}
 		l.mu.batches[key] = b
 	}
-	if more.bucket.Rev >= b.bucket.Rev {
-		b.bucket = more.bucket
+	if bucket.Rev >= b.bucket.Rev {
+		b.bucket = bucket
 	}
-	b.lines = append(b.lines, more.lines...)
-	b.records += more.records
-	l.mu.bytes += len(more.lines)
-	if len(b.lines) >= batchBytes {
+	b.lines = append(b.lines, line...)
+	b.records++
+	l.mu.bytes += len(line)
+	l.mu.added += len(line)
+	if l.mu.added >= batchBytes {
+		l.mu.added = 0
 		select {
-		case l.full <- struct{}{}:
+		case l.grown <- struct{}{}:
 		default: // Run will wake already
 		}
 	}
 }
 
-// take removes and returns the batches that are due.
-func (l *Log) take(isDue func(*batch) bool) map[batchKey]*batch {
+// Problem says why lines are lost or do not arrive, or returns an empty string.
+func (l *Log) Problem() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	due := map[batchKey]*batch{}
+	now, problem := l.config.Now(), ""
+	for _, f := range l.mu.failures {
+		if f.last.Sub(f.first) >= failingAfter && now.Sub(f.last) < reportFor && (problem == "" || f.text < problem) {
+			problem = f.text
+		}
+	}
+	if problem == "" && now.Sub(l.mu.overflow) < reportFor {
+		return "lines were dropped in the last hour, because they could not be written in time"
+	}
+	return problem
+}
+
+// take returns copies of the batches that are due, each of which needs settle. isDue runs under the lock.
+func (l *Log) take(isDue func(*batch) bool) map[batchKey]batch {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := l.config.Now()
+	maps.DeleteFunc(l.mu.failures, func(_ ashlar.BucketID, f failure) bool { return now.Sub(f.last) >= reportFor })
+	due := map[batchKey]batch{}
 	for key, b := range l.mu.batches {
-		if isDue(b) {
-			due[key] = b
-			delete(l.mu.batches, key)
-			l.mu.bytes -= len(b.lines)
+		if !b.sending && isDue(b) {
+			b.sending, b.since = true, now // no line that follows is older
+			due[key] = *b
 		}
 	}
 	return due
@@ -136,18 +178,36 @@ func (l *Log) Run(ctx context.Context) {
 			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), Timeout)
 			defer cancel()
 			l.DeliverAll(last)
+			if left := l.records(); left > 0 {
+				l.config.Log.Warn("s3gw: the gateway stops before it has delivered its access logs", "records", left)
+			}
 			return
 		case <-ticker.C:
 			ticker.Reset(ashlar.PollPause(ctx, checkEvery))
-		case <-l.full:
+		case <-l.grown:
 		}
 		l.DeliverDue(ctx)
 	}
 }
 
-// DeliverDue delivers the batches that are large or old enough.
+func (l *Log) records() (n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, b := range l.mu.batches {
+		n += b.records
+	}
+	return n
+}
+
+// DeliverDue delivers the batches that are due.
 func (l *Log) DeliverDue(ctx context.Context) {
-	l.deliver(ctx, l.take(func(b *batch) bool { return len(b.lines) >= batchBytes || l.config.Now().Sub(b.since) >= AgeMax }))
+	now := l.config.Now()
+	l.deliver(ctx, l.take(func(b *batch) bool {
+		if !b.retry.IsZero() {
+			return !now.Before(b.retry)
+		}
+		return len(b.lines) >= batchBytes || now.Sub(b.since) >= AgeMax || l.mu.bytes >= crowdedBytes
+	}))
 }
 
 // DeliverAll delivers every batch.
@@ -160,18 +220,44 @@ func (l *Log) DeliverBucket(ctx context.Context, name s3.Bucket) {
 	l.deliver(ctx, l.take(func(b *batch) bool { return b.bucket.Name == string(name) }))
 }
 
-func (l *Log) deliver(ctx context.Context, batches map[batchKey]*batch) {
-	for key, b := range batches {
+func (l *Log) deliver(ctx context.Context, batches map[batchKey]batch) {
+	parallel.Each(deliveriesAtOnce, maps.All(batches), func(key batchKey, b batch) {
 		delivering, cancel := context.WithTimeout(ctx, Timeout)
+		defer cancel()
 		err := l.config.Deliver(delivering, b.bucket, key.day, b.lines)
-		cancel()
-		switch {
-		case err == nil:
-		case ctx.Err() != nil, s3.Classify(err).Code.Status() >= 500: // it may succeed later
-			l.add(key, b)
-		default:
+		again := err != nil && (delivering.Err() != nil || s3.Classify(err).Code.Status() >= 500)
+		if err != nil && !again {
 			l.config.Lost.Add(float64(b.records))
 			l.config.Log.Warn("s3gw: an access log cannot be delivered", "bucket", b.bucket.Name, "records", b.records, "error", err)
 		}
+		l.settle(key, &b, err, again)
+	})
+}
+
+// settle notes how the delivery of sent has ended, and removes its lines unless they are to be sent again.
+func (l *Log) settle(key batchKey, sent *batch, err error, again bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := l.config.Now()
+	if err == nil || s3.Classify(err).Code == s3.ReadOnlySite { // a standby is not meant to keep access logs
+		delete(l.mu.failures, key.bucket)
+	} else {
+		f, known := l.mu.failures[key.bucket]
+		if !known {
+			f = failure{text: fmt.Sprintf("the lines of the bucket %s cannot be written: %v", sent.bucket.Name, err), first: now}
+		}
+		f.last = now
+		l.mu.failures[key.bucket] = f
+	}
+	b := l.mu.batches[key]
+	b.sending = false
+	if again {
+		b.retry = now.Add(checkEvery)
+		return
+	}
+	b.lines, b.records, b.retry = slices.Clone(b.lines[len(sent.lines):]), b.records-sent.records, time.Time{}
+	l.mu.bytes -= len(sent.lines)
+	if b.records == 0 {
+		delete(l.mu.batches, key)
 	}
 }
