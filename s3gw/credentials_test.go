@@ -15,6 +15,7 @@ import (
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/iam/session"
+	"ashlar/s3gw/store"
 )
 
 // TestCredentialsFollowTheModel in internal/auth/signon has the other cases.
@@ -120,6 +121,37 @@ func TestInventoryWaitsDuringASuspension(t *testing.T) {
 	if list := w.as(t, root, "GET", "/reports", "").body; !strings.Contains(list, "manifest.json") {
 		t.Errorf("no report after the suspension: %s", list)
 	}
+}
+
+// Nobody can remove a rule during a suspension, not even one that an intruder has set.
+func TestNothingExpiresDuringASuspension(t *testing.T) {
+	const day = 20 * time.Millisecond
+	w, _ := townWithIdleLog(t, store.Options{Day: day})
+	w.runAudit(t)
+	backend := w.server.replicas
+	backend.PauseLifecycleOf(w.server.tenants.isSuspended)
+	root, _ := w.tenant(t, "lab")
+	for bucket, owner := range map[string]credential{"/suspended": root, "/active": rootOfHome} {
+		w.as(t, owner, "PUT", bucket, "").want(t, 200, "")
+		w.as(t, owner, "PUT", bucket+"/key", "x").want(t, 200, "")
+		w.as(t, owner, "PUT", bucket+"?lifecycle", `<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/>
+			<Expiration><Days>1</Days></Expiration></Rule></LifecycleConfiguration>`).want(t, 200, "")
+	}
+	expireAfterTwoDays := func() {
+		t.Helper()
+		time.Sleep(2 * day)
+		if err := backend.Expire(t.Context(), time.Minute); err != nil {
+			t.Fatal(err)
+		}
+	}
+	w.manage(t, account.Suspend, "lab").want(t, 200, "")
+	expireAfterTwoDays()
+	expireAfterTwoDays()
+	w.as(t, rootOfHome, "GET", "/active/key", "").want(t, 404, "NoSuchKey")
+	w.manage(t, account.Resume, "lab").want(t, 200, "")
+	w.as(t, root, "GET", "/suspended/key", "").want(t, 200, "")
+	expireAfterTwoDays()
+	w.as(t, root, "GET", "/suspended/key", "").want(t, 404, "NoSuchKey")
 }
 
 func TestRevokedKeyDoesNotCrowdOutItsUsersRecords(t *testing.T) {

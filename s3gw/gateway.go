@@ -541,6 +541,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	opt.sites = opt.openSites(backend, storeOpt.RecordFormats)
 	opt.recordFormats = storeOpt.RecordFormats
 	gateway := New(opt) // before the jobs, which use its meter
+	backend.PauseLifecycleOf(gateway.tenants.isSuspended)
 	if opt.ReportJobs != nil {
 		opt.ReportJobs(func() string { return gateway.failingJob(backend) })
 	}

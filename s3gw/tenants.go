@@ -53,6 +53,11 @@ func (t *tenancy) tenant(ctx context.Context, canonical string) (*directory.Tena
 	return t.users.Tenant(ctx, canonical)
 }
 
+func (t *tenancy) isSuspended(ctx context.Context, canonical string) (bool, error) {
+	found, err := t.tenant(ctx, canonical)
+	return found.GetState() != directory.Tenant_ACTIVE, err
+}
+
 // idOf needs no read, so policies that name the account hold while the metadata is unavailable.
 func (t *tenancy) idOf(canonical string) string {
 	if a := t.users.Static.Account(canonical); a != nil {

@@ -43,7 +43,8 @@ The rate counts the requests of the account's keys, and the anonymous ones that 
 			Long: `Reject an account's keys, sessions and presigned URLs, and all requests to its buckets.
 
 That applies within two seconds, and transfers that have begun finish. Inventory reports wait.
-Lifecycle rules, replication and notifications continue.`}, nil),
+Lifecycle rules leave its objects alone, and catch up within a day after the account is resumed.
+Replication and notifications continue.`}, nil),
 		onAccount(&cobra.Command{Use: "resume ACCOUNT", Short: "End the suspension of an account"}, nil),
 		onAccount(&cobra.Command{Use: "delete ACCOUNT", Short: "Delete an account that has no buckets",
 			Long: `Delete an account with its users, keys and policies. One with buckets is rejected with exit code 3.

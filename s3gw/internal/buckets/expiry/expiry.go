@@ -32,6 +32,8 @@ type Service struct {
 	AbortUpload func(ctx context.Context, bucket, key, id string, rules *catalog.Rules) error
 	// AwaitsReplication reports whether a version has yet to be sent to a remote. No rule deletes it then.
 	AwaitsReplication func(b *catalog.Bucket, key string, m *row.Object) bool
+	// Paused reports whether no rule may touch the objects of an account. It may be nil.
+	Paused func(ctx context.Context, owner string) (bool, error)
 	*Counters
 }
 

@@ -35,12 +35,19 @@ func (s *Service) visitKey(ctx context.Context, b *catalog.Bucket, key string, d
 	s.Visits.Add(1)
 	ofAudit := b.Setting(catalog.SettingAuditLog) != nil
 	for range visitSteps {
+		paused, err := s.isPaused(ctx, b)
+		if err != nil {
+			return err
+		}
 		var did visit
-		err := s.Txns.Mutate(ctx, b, key, func(ch *keytxn.Change) (err error) {
+		err = s.Txns.Mutate(ctx, b, key, func(ch *keytxn.Change) (err error) {
 			if ch.Current.Row == nil || due != anyDue && ch.Current.Row.DueNs != due {
 				return storeerr.ErrNothing
 			}
 			ch.ByRule = true
+			if paused {
+				return s.postpone(ch)
+			}
 			did, err = s.expire(ctx, ch, ofAudit)
 			return err
 		})
@@ -54,6 +61,21 @@ func (s *Service) visitKey(ctx context.Context, b *catalog.Bucket, key string, d
 		due = anyDue
 	}
 	return nil
+}
+
+func (s *Service) isPaused(ctx context.Context, b *catalog.Bucket) (bool, error) {
+	if s.Paused == nil {
+		return false, nil
+	}
+	return s.Paused(ctx, b.Owner)
+}
+
+// postpone moves a key's entry to the next day. Entries that stayed due would be read again in every turn.
+func (s *Service) postpone(ch *keytxn.Change) error {
+	var next keytxn.Soonest
+	next.At(ch.At.Add(s.dayOf()))
+	ch.Visited, ch.Next = true, next
+	return ch.StoreCurrent(proto.CloneOf(ch.Current.Row))
 }
 
 // visit is what one look at a key did.
