@@ -150,6 +150,9 @@ type diskKeeper struct {
 	Cluster
 	// otherSecret: the disks may still need another secret, which the status must not hide for a moment.
 	otherSecret bool
+	// firstSalt begins the history of secrets, if the disks have none.
+	firstSalt []byte
+	digester
 	// last is the last comparison, which takes a slow derivation.
 	last struct {
 		sealed     string
@@ -234,6 +237,11 @@ func (k *diskKeeper) round(ctx context.Context, w wish) (err error) {
 		roster := k.view.Load().roster
 		w.withKeyring = sealed != nil && sealed.HasKeyring && (roster == nil || roster.needsAny())
 	}
+	history, err := k.nextHistory(m.Keys.Version, sealed, w.secret)
+	if err != nil {
+		k.otherSecret = true
+		return err
+	}
 	if sealed != nil {
 		switch difference := k.compare(ctx, m.Keys, sealed, w); {
 		case difference == "" && m.Keys.Current():
@@ -247,7 +255,7 @@ func (k *diskKeeper) round(ctx context.Context, w wish) (err error) {
 	if err := k.checkCurrent(ctx, sealed, w.ring); err != nil {
 		return err
 	}
-	return k.replace(ctx, m.Keys, w)
+	return k.replace(ctx, m.Keys, w, history)
 }
 
 // restoreNames gives the key for names to a cluster map that is older than the disks. It needs no metadata
@@ -364,12 +372,12 @@ func (l *Live) noteKnown(r *Roster, file *Ring) {
 	}
 }
 
-func (k *diskKeeper) replace(ctx context.Context, keys topology.DiskKeys, w wish) (err error) {
+func (k *diskKeeper) replace(ctx context.Context, keys topology.DiskKeys, w wish, history secretHistory) (err error) {
 	names := sse.NewKey()
 	if keys.Names != "" {
 		names = sse.Key([]byte(keys.Names))
 	}
-	if keys.Sealed, err = w.seal(ctx, k.Self.id(), names); err != nil {
+	if keys.Sealed, err = w.seal(ctx, k.Self.id(), names, history); err != nil {
 		return fmt.Errorf("%w: %w", errSeal, err)
 	}
 	keys.Names = string(names[:])

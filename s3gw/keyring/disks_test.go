@@ -262,6 +262,49 @@ func TestAReplacedSecretOpensNothing(t *testing.T) {
 	})
 }
 
+func TestAReplacedSecretSealsAgainOnlyByCommand(t *testing.T) {
+	for _, returns := range []string{"by a reload", "by a restart", "at another gateway"} {
+		synctest.Test(t, func(t *testing.T) {
+			text := line(KindS3, "first")
+			s := newSite(t, text, 2)
+			g := s.gateways[0]
+			s.start(g)
+			noError(t, g.Check(t.Context()))
+			s.setSecret(g, "second secret")
+			s.kill(g)
+			s.setSecret(g, "third secret") // so the gateway cannot open the version that it replaces
+			s.start(g)
+			noError(t, g.Check(t.Context()))
+			if returns != "by a reload" {
+				s.kill(g)
+			}
+			if returns == "at another gateway" {
+				g = s.gateways[1]
+			}
+			s.setSecret(g, "first secret")
+			if g.stop == nil {
+				s.start(g)
+			}
+			want := func(secret string, reported bool) {
+				t.Helper()
+				noError(t, g.Check(t.Context()))
+				time.Sleep(time.Minute)
+				if problem := g.Report().DiskKeysProblem; s.recovered(secret) != text || IsReplacedSecret(problem) != reported {
+					t.Fatalf("%s: want the disks to need the %s; the gateway reports %q", returns, secret, problem)
+				}
+			}
+			want("third secret", true)
+			_, err := UpdateRoster(t.Context(), s.rows, func(r *Roster) error { r.Overwrite = s.maps().Keys.Version; return nil })
+			noError(t, err)
+			want("first secret", false)
+			s.setSecret(g, "third secret")
+			want("first secret", true)
+			s.setSecret(g, "fourth secret")
+			want("fourth secret", false)
+		})
+	}
+}
+
 func TestASecretThatTheDisksLackIsReportedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, line(KindS3, "first"), 1)
@@ -469,7 +512,7 @@ func (s *site) sealAndRecover(seed uint64, g *testGateway, secrets []string, r *
 func TestATooLargeKeyringNamesTheRemedy(t *testing.T) {
 	ring, _ := Parse([]byte(strings.Repeat("# comment\n", 20_000) + line(KindS3, "first")))
 	w := wish{ring: ring, withKeyring: true, secret: Secret{Value: "secret"}}
-	if _, err := w.seal(t.Context(), "g", sse.NewKey()); err == nil || !strings.Contains(err.Error(), "keyring-on-disks = false") {
+	if _, err := w.seal(t.Context(), "g", sse.NewKey(), secretHistory{}); err == nil || !strings.Contains(err.Error(), "keyring-on-disks = false") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -507,6 +550,7 @@ func TestAGatewayThatIsKilledAfterAMoveHoldsNoKeyBack(t *testing.T) {
 		if r, _ := ReadRoster(t.Context(), s.rows); len(r.Gateways) != 2 {
 			t.Fatalf("want the kill to come before the previous entry is dropped: %+v", r.Gateways)
 		}
+		time.Sleep(2 * movedFor)
 		g.write(t, first+line(KindS3, "second"))
 		s.start(g)
 		time.Sleep(time.Minute)

@@ -99,7 +99,7 @@ type member struct {
 	unopposed  map[Key]time.Time // since when nothing holds a pending key back
 	hasPending bool
 	joined     bool
-	entered    time.Time // when the gateway added its entry
+	entered    time.Time // when the gateway added its entry, or restarted before it dropped the previous one
 
 	// needed are the keys that the roster demanded when the gateway last had them all.
 	needed     []Key
@@ -324,13 +324,13 @@ func (m *member) mayHaveMoved() bool { return time.Since(m.entered) < movedFor }
 func (m *member) dropPreviousEntry(r *Roster, c census) {
 	previous := func(g Gateway) bool { return g.Name == m.Self.Name && g.Keyring != "" && !m.Self.is(g) }
 	own := func() *Gateway { return &r.Gateways[slices.IndexFunc(r.Gateways, m.Self.is)] }
-	if m.entered.IsZero() {
-		m.entered = own().Moved
+	if m.entered.IsZero() && !own().Moved.IsZero() {
+		m.entered = time.Now()
 	}
 	switch {
-	case !slices.ContainsFunc(r.Gateways, previous):
+	case !slices.ContainsFunc(r.Gateways, previous), !m.mayHaveMoved():
 		m.entered = time.Time{}
-	case m.mayHaveMoved() && c.incomplete == "" && c.count(m.Self.Name) <= 1:
+	case c.incomplete == "" && c.count(m.Self.Name) <= 1:
 		r.Gateways = slices.DeleteFunc(r.Gateways, previous)
 	}
 	own().Moved = m.entered.UTC().Truncate(time.Second)

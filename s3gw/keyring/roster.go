@@ -44,6 +44,8 @@ type Roster struct {
 	Sought []Key `json:"sought,omitempty"`
 	// BeganHidden: the store was new under version 7 or later, so it accepts no write until it hides names.
 	BeganHidden bool `json:"began_hidden,omitempty"`
+	// Overwrite is the version of the keys on the data disks that an operator lets a replaced secret overwrite.
+	Overwrite uint64 `json:"overwrite,omitempty"`
 }
 
 // neverCompared is a Generation that no cluster map has. Zero is that of a cluster without a recovery.
@@ -84,7 +86,7 @@ type Gateway struct {
 	// Switched is when Current or Default last changed. Seen is renewed every hour.
 	Switched time.Time `json:"switched,omitzero"`
 	Seen     time.Time `json:"seen"`
-	// Moved is when the entry was added beside another of its name. With it, a restarted gateway still drops that one.
+	// Moved is set while the gateway waits to drop another entry of its name. After a restart, it waits again.
 	Moved time.Time `json:"moved,omitzero"`
 }
 

@@ -39,6 +39,8 @@ type Sealed struct {
 	ByVault *vaultsCopy `json:"by_vault,omitempty"`
 	// BySecret is the JSON of Opened, encrypted with a key that is derived from the secret and Salt.
 	BySecret []byte `json:"by_secret"`
+	// History keeps a replaced secret from sealing again.
+	History secretHistory `json:"history,omitzero"`
 }
 
 type vaultsCopy struct {
@@ -160,8 +162,8 @@ func (w wish) opened(names []byte) Opened {
 }
 
 // seal returns a new version.
-func (w wish) seal(ctx context.Context, gateway string, names sse.Key) (string, error) {
-	s := Sealed{Format: sealedFormat, Salt: sse.NewSalt(), Gateway: gateway, Digests: digestsOf(w.ring.keys), HasKeyring: w.withKeyring}
+func (w wish) seal(ctx context.Context, gateway string, names sse.Key, history secretHistory) (string, error) {
+	s := Sealed{Format: sealedFormat, Salt: sse.NewSalt(), Gateway: gateway, Digests: digestsOf(w.ring.keys), HasKeyring: w.withKeyring, History: history}
 	for _, with := range w.ring.namesSealers() {
 		s.ByKeys = append(s.ByKeys, sse.SealKey(with, names, sealedAAD))
 	}

@@ -145,26 +145,34 @@ func keyringForgetCommand() *cobra.Command {
 	var req operate.KeyringRequest
 	cmd := keyringQuestion(&cobra.Command{
 		Use:   "forget",
-		Short: "Stop waiting for a gateway that is gone, or give up a key",
-		Long: `Stop waiting for a gateway that is gone, or give up a key.
+		Short: "Give up a gateway that is gone, a lost key, or the present root secret",
+		Long: `Give up a gateway that is gone, a lost key, or the present root secret.
 
 A gateway that lacks a key of the cluster is not ready and rejects writes. If the key is lost
 permanently, --accept-lost-key lets the gateways serve without it. The objects and access keys that
 it has sealed stay unreadable; "ashlar keyring status" counts them. Nothing is deleted, so they can
-be read again if the key is found. Give no new key its name.`,
+be read again if the key is found. Give no new key its name.
+
+A root secret that was replaced does not seal the data disks again by itself. To return to one, give
+it to all gateways, and pass --accept-earlier-secret.`,
 	}, func(cmd *cobra.Command) error {
-		if len(req.ForgetGateways)+len(req.ForgetKeys) == 0 {
-			return exit.Errorf(exit.Usage, "pass --gateway or --accept-lost-key")
+		if named := len(req.ForgetGateways)+len(req.ForgetKeys) > 0; named == req.AcceptEarlierSecret {
+			return exit.Errorf(exit.Usage, "pass --gateway or --accept-lost-key, or only --accept-earlier-secret")
 		}
-		if _, err := askKeyring(cmd, req); err != nil || len(req.ForgetKeys) == 0 {
+		_, err := askKeyring(cmd, req)
+		if err == nil && req.AcceptEarlierSecret {
+			_, err = fmt.Fprintln(cmd.ErrOrStderr(), "The earlier secret opens the data disks now, and the later one does not.")
+		}
+		if err != nil || len(req.ForgetKeys) == 0 {
 			return err
 		}
-		_, err := fmt.Fprintf(cmd.ErrOrStderr(), "Abandoned %s. Gateways serve without it, and cannot read the objects and access keys that it has sealed.\n"+
+		_, err = fmt.Fprintf(cmd.ErrOrStderr(), "Abandoned %s. Gateways serve without it, and cannot read the objects and access keys that it has sealed.\n"+
 			"Next:  `ashlar keyring status` counts those.\n", strings.Join(req.ForgetKeys, ", "))
 		return err
 	})
 	cmd.Flags().StringSliceVar(&req.ForgetGateways, "gateway", nil, "a gateway that will not return, or will have the current keyring when it does")
 	cmd.Flags().StringSliceVar(&req.ForgetKeys, "accept-lost-key", nil, "a key that gateways may drop although data needs it; that data becomes unreadable")
+	cmd.Flags().BoolVar(&req.AcceptEarlierSecret, "accept-earlier-secret", false, "seal the data disks with the gateways' secret although it was replaced; whoever knows it can open them")
 	return cmd
 }
 

@@ -39,6 +39,8 @@ func recordOf(question string, args []string) (r audit.Record) {
 
 func (req *KeyringRequest) record() (r audit.Record) {
 	switch {
+	case req.AcceptEarlierSecret:
+		r = audit.Record{Action: "cluster:ForgetKeys", Details: map[string]string{"AcceptEarlierSecret": "true"}}
 	case len(req.ForgetGateways)+len(req.ForgetKeys) > 0:
 		r = audit.Record{Action: "cluster:ForgetKeys", Details: map[string]string{"Gateways": strings.Join(req.ForgetGateways, ","), "Keys": strings.Join(req.ForgetKeys, ",")}}
 	case len(req.Keyring) > 0:

@@ -18,6 +18,8 @@ const Keyring = "keyring"
 // does only that.
 type KeyringRequest struct {
 	ForgetGateways, ForgetKeys []string
+	// AcceptEarlierSecret only lets a replaced secret seal the data disks again.
+	AcceptEarlierSecret bool
 	// Keyring is the text of the file to re-wrap with; empty only counts.
 	Keyring []byte
 	Vault   *transit.Config `json:"-"`
@@ -50,6 +52,8 @@ func (c *Cluster) runKeyring(ctx context.Context, req KeyringRequest, say func(f
 	var report *rewrap.Report
 	var err error
 	switch {
+	case req.AcceptEarlierSecret:
+		return &KeyringReport{}, cluster.AcceptEarlierSecret(ctx, c.Maps)
 	case len(req.ForgetGateways)+len(req.ForgetKeys) > 0:
 		return &KeyringReport{}, cluster.Forget(ctx, req.ForgetGateways, req.ForgetKeys)
 	case len(req.Keyring) == 0:
