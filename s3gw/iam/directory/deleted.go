@@ -5,8 +5,6 @@ package directory
 
 import (
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -20,26 +18,6 @@ import (
 const deletedKeysMax = 10
 
 func deletedKeyRow(id string) []byte { return row.AuditKey('k', []byte(id)) }
-
-// forgottenKeyRow replaces the row of a generated key that is no longer among the last. Ids with the
-// same short hash share it, which bounds these rows too. No access key has a space.
-func forgottenKeyRow(id string) []byte {
-	sum := sha256.Sum256([]byte(id))
-	return deletedKeyRow(fmt.Sprintf(" %x", sum[:2]))
-}
-
-func isForgottenKeyRow(key string) bool {
-	return strings.HasPrefix(key, string(deletedKeyRow(" "))) && !strings.HasPrefix(key, string(revokedPrefix))
-}
-
-// forget always changes the row, so that a restore can tell whether that has happened since its backup.
-func (ch *change) forget(id string) error {
-	was := &DeletedKey{}
-	if _, err := ch.read(forgottenKeyRow(id), was); unlessCorrupt(err) != nil {
-		return err
-	}
-	return ch.put(forgottenKeyRow(id), &DeletedKey{Format: format, SecretNs: max(ch.d.clock().UnixNano(), was.SecretNs+1)})
-}
 
 // mayBeDeleted is false only if no access key with this id was deleted.
 func (ch *change) mayBeDeleted(id string) (bool, error) {

@@ -637,11 +637,12 @@ type AccessKey struct {
 	Description   string       `protobuf:"bytes,17,opt,name=description,proto3" json:"description,omitempty"`                                  // likewise
 	Root          *RootKey     `protobuf:"bytes,18,opt,name=root,proto3" json:"root,omitempty"`                                                // of a service account of a root; older releases keep it likewise, and ignore it
 	// See revoked.go. Older releases keep these likewise.
-	Revoked       bool   `protobuf:"varint,19,opt,name=revoked,proto3" json:"revoked,omitempty"`                   // if it is inactive: a person has decided that, and not the program that manages it
-	SecretNs      int64  `protobuf:"varint,20,opt,name=secret_ns,json=secretNs,proto3" json:"secret_ns,omitempty"` // when it got this secret; 0: created_ns
-	Paused        uint64 `protobuf:"varint,21,opt,name=paused,proto3" json:"paused,omitempty"`                     // deactivations + 1 when its program last deactivated it; an older release outdates this by counting
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Revoked          bool   `protobuf:"varint,19,opt,name=revoked,proto3" json:"revoked,omitempty"`                                               // if it is inactive: a person has decided that, and not the program that manages it
+	SecretNs         int64  `protobuf:"varint,20,opt,name=secret_ns,json=secretNs,proto3" json:"secret_ns,omitempty"`                             // when it got this secret; 0: created_ns
+	Paused           uint64 `protobuf:"varint,21,opt,name=paused,proto3" json:"paused,omitempty"`                                                 // deactivations + 1 when its program last deactivated it; an older release outdates this by counting
+	SecretMayBeOlder bool   `protobuf:"varint,22,opt,name=secret_may_be_older,json=secretMayBeOlder,proto3" json:"secret_may_be_older,omitempty"` // secret_ns comes from a created_ns, which an older release renews with any replacement
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *AccessKey) Reset() {
@@ -821,6 +822,13 @@ func (x *AccessKey) GetPaused() uint64 {
 	return 0
 }
 
+func (x *AccessKey) GetSecretMayBeOlder() bool {
+	if x != nil {
+		return x.SecretMayBeOlder
+	}
+	return false
+}
+
 // RootKey is the root key that a service account belongs to. See rootaccounts.go.
 type RootKey struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -970,12 +978,15 @@ func (x *FormerKey) GetKeptUntilNs() int64 {
 
 // DeletedKey says whose a deleted access key was.
 type DeletedKey struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
-	Account       string                 `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`                    // the id as it stands in ARNs; after a restore, the canonical one of a configured account
-	Holder        string                 `protobuf:"bytes,3,opt,name=holder,proto3" json:"holder,omitempty"`                      // the ARN of the user or root
-	SecretNs      int64                  `protobuf:"varint,4,opt,name=secret_ns,json=secretNs,proto3" json:"secret_ns,omitempty"` // that of the AccessKey; 0: an older release has deleted it. In a forgotten key's row: when that was last written
-	Remembered    bool                   `protobuf:"varint,5,opt,name=remembered,proto3" json:"remembered,omitempty"`             // RevokedSecrets has its secret, unless that was not revoked
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Format     uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
+	Account    string                 `protobuf:"bytes,2,opt,name=account,proto3" json:"account,omitempty"`                    // the id as it stands in ARNs; after a restore, the canonical one of a configured account
+	Holder     string                 `protobuf:"bytes,3,opt,name=holder,proto3" json:"holder,omitempty"`                      // the ARN of the user or root
+	SecretNs   int64                  `protobuf:"varint,4,opt,name=secret_ns,json=secretNs,proto3" json:"secret_ns,omitempty"` // that of the AccessKey; 0: an older release has deleted it. In a forgotten key's row: when a hash last gave way
+	Remembered bool                   `protobuf:"varint,5,opt,name=remembered,proto3" json:"remembered,omitempty"`             // RevokedSecrets has its secret, unless that was not revoked
+	// Only in a forgotten key's row: see forgotten.go. Older releases drop them when they write it.
+	Forgotten     []uint64 `protobuf:"fixed64,6,rep,packed,name=forgotten,proto3" json:"forgotten,omitempty"` // hashes of ids, oldest first
+	Spared        []uint64 `protobuf:"fixed64,7,rep,packed,name=spared,proto3" json:"spared,omitempty"`       // hashes of ids that were not deleted when a restore dropped them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1043,6 +1054,20 @@ func (x *DeletedKey) GetRemembered() bool {
 		return x.Remembered
 	}
 	return false
+}
+
+func (x *DeletedKey) GetForgotten() []uint64 {
+	if x != nil {
+		return x.Forgotten
+	}
+	return nil
+}
+
+func (x *DeletedKey) GetSpared() []uint64 {
+	if x != nil {
+		return x.Spared
+	}
+	return nil
 }
 
 // RevokedSecrets are those that an access key id had in an account. See revoked.go.
@@ -1470,7 +1495,7 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x1d\n" +
 	"\n" +
-	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"\x98\x05\n" +
+	"created_ns\x18\x03 \x01(\x03R\tcreatedNs\"\xc7\x05\n" +
 	"\tAccessKey\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\aaccount\x18\x02 \x01(\fR\aaccount\x12\x12\n" +
@@ -1495,7 +1520,8 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\x04root\x18\x12 \x01(\v2\x19.ashlar.directory.RootKeyR\x04root\x12\x18\n" +
 	"\arevoked\x18\x13 \x01(\bR\arevoked\x12\x1b\n" +
 	"\tsecret_ns\x18\x14 \x01(\x03R\bsecretNs\x12\x16\n" +
-	"\x06paused\x18\x15 \x01(\x04R\x06paused\"T\n" +
+	"\x06paused\x18\x15 \x01(\x04R\x06paused\x12-\n" +
+	"\x13secret_may_be_older\x18\x16 \x01(\bR\x10secretMayBeOlder\"T\n" +
 	"\aRootKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x1f\n" +
@@ -1507,7 +1533,7 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\x05scope\x18\x03 \x01(\tR\x05scope\x12\x1b\n" +
 	"\texpires_s\x18\x04 \x01(\x03R\bexpiresS\x12\x17\n" +
 	"\auser_id\x18\x05 \x01(\tR\x06userId\x12\"\n" +
-	"\rkept_until_ns\x18\x06 \x01(\x03R\vkeptUntilNs\"\x93\x01\n" +
+	"\rkept_until_ns\x18\x06 \x01(\x03R\vkeptUntilNs\"\xc9\x01\n" +
 	"\n" +
 	"DeletedKey\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
@@ -1516,7 +1542,9 @@ const file_s3gw_iam_directory_record_proto_rawDesc = "" +
 	"\tsecret_ns\x18\x04 \x01(\x03R\bsecretNs\x12\x1e\n" +
 	"\n" +
 	"remembered\x18\x05 \x01(\bR\n" +
-	"remembered\"B\n" +
+	"remembered\x12\x1c\n" +
+	"\tforgotten\x18\x06 \x03(\x06R\tforgotten\x12\x16\n" +
+	"\x06spared\x18\a \x03(\x06R\x06spared\"B\n" +
 	"\x0eRevokedSecrets\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x18\n" +
 	"\adigests\x18\x02 \x03(\aR\adigests\"5\n" +

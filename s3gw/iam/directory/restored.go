@@ -2,7 +2,7 @@ package directory
 
 // The restore of a backup undoes later changes, but no revocation. Those are carried over from the state
 // that the restore replaces. Only a row of that state counts, never the lack of one: it may be incomplete,
-// or older than the backup. No secret is opened, so a restore needs no keyring.
+// or older than the backup. A restore needs no keyring, but with one it can compare secrets (fate.go).
 
 import (
 	"bytes"
@@ -17,6 +17,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
 
@@ -52,9 +53,13 @@ func Carried(ctx context.Context, restored meta.Store, run ashlar.ID) (bool, err
 }
 
 // CarryOver repeats the revocations in the restored rows, and describes each to report. It can be repeated.
-// complete says that r has seen all of the present state.
-func (r Revocations) CarryOver(ctx context.Context, restored meta.Store, run ashlar.ID, complete bool, report func(string)) error {
-	c := &carrying{New(restored, nil, Options{}).ForRemoval(), r, complete, report}
+// complete says that r has seen all of the present state. keys may open the secrets of access keys.
+func (r Revocations) CarryOver(ctx context.Context, restored meta.Store, run ashlar.ID, complete bool, report func(string), keys ...store.Keys) error {
+	c := &carrying{d: New(restored, nil, Options{}).ForRemoval(), present: r, complete: complete, report: report}
+	c.openers = []*Directory{c.d}
+	for _, with := range keys {
+		c.openers = append(c.openers, New(restored, nil, Options{Keys: with}))
+	}
 	err := c.commit(ctx, func(ch *change) (string, error) {
 		ch.txn.Puts = append(ch.txn.Puts, meta.Put{Key: carriedRow(), Value: run[:]})
 		return "", nil
@@ -62,9 +67,9 @@ func (r Revocations) CarryOver(ctx context.Context, restored meta.Store, run ash
 	if err != nil {
 		return err
 	}
-	keys := slices.Sorted(maps.Keys(r))
-	identities, _ := slices.BinarySearch(keys, string(rune(row.KindIdentity)))
-	if err := c.copyDeleted(ctx, slices.DeleteFunc(slices.Clone(keys[:identities]), isForgottenKeyRow)); err != nil {
+	rows := slices.Sorted(maps.Keys(r))
+	identities, _ := slices.BinarySearch(rows, string(rune(row.KindIdentity)))
+	if err := c.copyDeleted(ctx, slices.DeleteFunc(slices.Clone(rows[:identities]), isForgottenKeyRow)); err != nil {
 		return err
 	}
 	err = c.d.pages(ctx, accessKeyRow(""), nil, func(restored *meta.Row) (bool, error) {
@@ -73,22 +78,23 @@ func (r Revocations) CarryOver(ctx context.Context, restored meta.Store, run ash
 			return true, nil
 		}
 		f, err := c.fateOf(ctx, id, k)
-		if err != nil || f == kept && !c.narrow(id, k) {
+		if err != nil || f == kept || f == continued && !c.narrow(id, k) {
 			return true, err
 		}
 		return true, c.commit(ctx, func(ch *change) (string, error) { return c.key(ch, id, f) })
 	})
 	if err == nil { // only now, because fateOfMissing compares them with those of the backup
-		err = c.copyDeleted(ctx, slices.DeleteFunc(slices.Clone(keys[:identities]), func(key string) bool { return !isForgottenKeyRow(key) }))
+		err = c.copyDeleted(ctx, slices.DeleteFunc(slices.Clone(rows[:identities]), func(key string) bool { return !isForgottenKeyRow(key) }))
 	}
-	for i := identities; i < len(keys) && err == nil; i++ {
-		err = c.status(ctx, []byte(keys[i]))
+	for i := identities; i < len(rows) && err == nil; i++ {
+		err = c.status(ctx, []byte(rows[i]))
 	}
 	return err
 }
 
 type carrying struct {
 	d        *Directory
+	openers  []*Directory
 	present  Revocations
 	complete bool
 	report   func(string)
@@ -132,67 +138,14 @@ func (c *carrying) copyAtOnce(ctx context.Context, keys []string) error {
 	})
 }
 
-// fate is what the present state says about the secret of a restored key.
-type fate int
-
-const (
-	kept fate = iota
-	// doubtful keys are only deactivated, because deleting one would lose a secret that may be in use.
-	doubtful
-	ended // deleted, or replaced by another
-)
-
-// sameSecret reports whether now is known to be k with the same secret. Version 6 dates any replacement like
-// a new secret, also one of only the policy. But a new secret changes the key's history.
-func sameSecret(now, k *AccessKey) bool {
-	return now.secretSince() == k.secretSince() || now.SecretNs == 0 && now.CreatedNs > k.secretSince() &&
-		k.Imported() && now.UserId == k.UserId && now.ActivatedS == k.ActivatedS && slices.Equal(now.FormerSecrets, k.FormerSecrets)
-}
-
-func (c *carrying) fateOf(ctx context.Context, id string, k *AccessKey) (fate, error) {
-	now, deleted := &AccessKey{}, &DeletedKey{}
-	live := c.present.get(accessKeyRow(id), now)
-	replaced, wasDeleted := live && now.secretSince() > k.secretSince(), c.present.get(deletedKeyRow(id), deleted)
-	switch {
-	case live && sameSecret(now, k):
-		return kept, nil
-	case replaced && now.SecretNs == 0: // by version 6, which remembered no secret
-		return doubtful, nil
-	case replaced:
-		return ended, nil
-	case wasDeleted && deleted.SecretNs == 0 && k.Imported() && k.ActivatedS != 0: // it may be newer than that deletion
-		return doubtful, nil
-	case wasDeleted && (deleted.SecretNs == 0 || deleted.SecretNs >= k.secretSince()):
-		return ended, nil
-	case wasDeleted, live, k.Imported(), !c.complete:
-		return kept, nil
-	}
-	return c.fateOfMissing(ctx, id, k)
-}
-
-// fateOfMissing decides about a generated key of which the present state has no row. It was forgotten, or an earlier
-// restore has dropped it. Other ids share its row of a forgotten key, so only a change of that since the backup counts.
-func (c *carrying) fateOfMissing(ctx context.Context, id string, k *AccessKey) (fate, error) {
-	now, was, holder := &DeletedKey{}, &DeletedKey{}, &Principal{}
-	if k.User == "" || !c.present.get(forgottenKeyRow(id), now) {
-		return kept, nil
-	}
-	version, err := c.d.get(ctx, forgottenKeyRow(id), was)
-	changed := version == 0 || now.SecretNs > was.SecretNs
-	if now.SecretNs == 0 && !changed { // version 6 writes no time
-		changed = !c.present.get(holderRow(k), holder) || len(holder.DeletedKeys) >= deletedKeysMax
-	}
-	if changed {
-		return doubtful, unlessCorrupt(err)
-	}
-	return kept, unlessCorrupt(err)
-}
-
-// narrow gives a restored key its later deactivations and its earlier expiration. It reports whether that changes it.
+// narrow gives a continued key its later deactivations and its earlier expiration. It reports whether that changes it.
 func (c *carrying) narrow(id string, k *AccessKey) (changed bool) {
 	now := &AccessKey{}
-	if !c.present.get(accessKeyRow(id), now) || !sameSecret(now, k) {
+	if !c.present.get(accessKeyRow(id), now) {
 		return false
+	}
+	if now.secretSince() > k.secretSince() { // or the record of an earlier deletion would count against it
+		k.SecretNs, k.SecretMayBeOlder, changed = now.secretSince(), now.datedByVersion6() || k.datedByVersion6(), true
 	}
 	revoked := k.IsRevoked()
 	if now.Deactivations > k.Deactivations || now.ActivatedS > k.ActivatedS { // so that ended sessions and URLs stay so
@@ -221,7 +174,7 @@ func (c *carrying) key(ch *change, id string, f fate) (done string, err error) {
 		if wasActive {
 			done = describeKey(id, k) + " is inactive, because it may have been deleted or got another secret after the backup. If not, run `ashlar key activate`."
 		}
-	case kept:
+	case continued:
 		c.narrow(id, k)
 		if wasActive && !k.Active {
 			done = describeKey(id, k) + " stays inactive."
@@ -241,11 +194,16 @@ func (c *carrying) deleteKey(ch *change, id string, k *AccessKey) (done string, 
 	isKey := func(other string) bool { return other == id }
 	ch.drop(accessKeyRow(id))
 	done = describeKey(id, k) + " stays deleted."
-	if now := new(AccessKey); c.present.get(accessKeyRow(id), now) {
+	deleted := &DeletedKey{}
+	switch {
+	case c.present.get(accessKeyRow(id), &AccessKey{}):
 		done = describeKey(id, k) + " is deleted, because it got another secret after the backup: create it again with that."
-		if err := c.bury(ch, id, k, true); err != nil {
-			return "", err
-		}
+		err = c.bury(ch, id, k, k.secretSince(), true)
+	case c.present.get(deletedKeyRow(id), deleted) && deleted.SecretNs == 0 && k.Imported() && k.SecretNs != 0:
+		err = c.bury(ch, id, k, k.secretSince(), false) // a record without a time has not replaced an earlier one
+	}
+	if err != nil {
+		return "", err
 	}
 	if k.User != "" {
 		p := &Principal{}
@@ -265,10 +223,10 @@ func (c *carrying) deleteKey(ch *change, id string, k *AccessKey) (done string, 
 	return done, ch.put(key, t)
 }
 
-// bury records the deletion of a key that the present state has not deleted, unless a later one is recorded.
-func (c *carrying) bury(ch *change, id string, k *AccessKey, remembered bool) error {
+// bury records that the secrets which a key has got up to a time are revoked, unless a later time is recorded.
+func (c *carrying) bury(ch *change, id string, k *AccessKey, untilNs int64, remembered bool) error {
 	deleted := &DeletedKey{}
-	if _, err := ch.read(deletedKeyRow(id), deleted); err != nil || deleted.SecretNs >= k.secretSince() {
+	if _, err := ch.read(deletedKeyRow(id), deleted); err != nil || deleted.SecretNs >= untilNs {
 		return err
 	}
 	canonical := hex.EncodeToString(k.Account)
@@ -276,7 +234,28 @@ func (c *carrying) bury(ch *change, id string, k *AccessKey, remembered bool) er
 	if canonical == iam.RootCanonical() {
 		a.ID = iam.RootID
 	}
-	return ch.put(deletedKeyRow(id), &DeletedKey{Format: format, Account: a.ID, Holder: iam.ARN(a, "user", "/", k.User), SecretNs: k.secretSince(), Remembered: remembered})
+	return ch.put(deletedKeyRow(id), &DeletedKey{Format: format, Account: a.ID, Holder: iam.ARN(a, "user", "/", k.User), SecretNs: untilNs, Remembered: remembered})
+}
+
+// recordOfDropped returns what must stay known of a present key if the backup lacks it, or nil. The next restore
+// may bring an earlier state of that key.
+func (c *carrying) recordOfDropped(id string, k *AccessKey) func(*change) error {
+	forgotten := &DeletedKey{}
+	switch {
+	case k.IsRevoked(): // or a program would create it again, and active
+		return func(ch *change) error {
+			secret := c.open(ch.ctx, id, k)
+			if secret == "" {
+				return c.bury(ch, id, k, k.secretSince(), false)
+			}
+			return cmp.Or(ch.revokeSecret(k.owner(), id, secret), c.bury(ch, id, k, k.secretSince(), true))
+		}
+	case len(k.FormerSecrets) > 0, !k.datedByVersion6() && c.present.get(revokedRow(k.owner(), id), &RevokedSecrets{}):
+		return func(ch *change) error { return c.bury(ch, id, k, k.secretSince()-1, true) }
+	case !k.Imported() && c.present.get(forgottenKeyRow(id), forgotten) && forgotten.hasUnlisted():
+		return func(ch *change) error { return ch.spare(id) }
+	}
+	return nil
 }
 
 // status carries over what a row of the present state has switched off.
@@ -284,12 +263,16 @@ func (c *carrying) status(ctx context.Context, key []byte) error {
 	k, t, p := &AccessKey{}, &Tenant{}, &Principal{}
 	var repeat func(*change) (string, error)
 	switch {
-	case isSort(key, sortKey) && c.present.get(key, k) && k.IsRevoked():
-		repeat = func(ch *change) (string, error) { // or a program would create it again, and active
+	case isSort(key, sortKey) && c.present.get(key, k):
+		record := c.recordOfDropped(string(key[2:]), k)
+		if record == nil {
+			return nil
+		}
+		repeat = func(ch *change) (string, error) {
 			if there, err := ch.read(key, &AccessKey{}); err != nil || there {
 				return "", err
 			}
-			return "", c.bury(ch, string(key[2:]), k, false)
+			return "", record(ch)
 		}
 	case isSort(key, sortTenant) && c.present.get(key, t) && t.State != Tenant_ACTIVE:
 		repeat = func(ch *change) (string, error) {

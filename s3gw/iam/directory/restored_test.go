@@ -1,11 +1,56 @@
 package directory
 
 import (
+	"bytes"
+	"encoding/base64"
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/s3gw/store"
 )
+
+// newRestoreWorld has a keyring. It returns that too if restores are to have it.
+func newRestoreWorld(t *testing.T, opens bool) (*world, []store.Keys) {
+	w := newWorld(t, "sse-s3 first "+base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{7}, 32))+"\n")
+	if !opens {
+		return w, nil
+	}
+	return w, []store.Keys{w.one.keys}
+}
+
+// activeSecretIn returns that of the key "app" in a backup, or "".
+func (w *world) activeSecretIn(t *testing.T, backup []meta.Row) string {
+	k := &AccessKey{}
+	i := slices.IndexFunc(backup, func(r meta.Row) bool { return bytes.Equal(r.Key, accessKeyRow("app")) })
+	if i < 0 || decode(&backup[i], k) != nil || !k.Active {
+		return ""
+	}
+	secret, err := w.one.secretOf(t.Context(), k, "app")
+	must(t, err)
+	return secret
+}
+
+func (w *world) edit(t *testing.T, fn func(*change) error) {
+	w.pass(time.Hour)
+	must(t, w.one.change(t.Context(), fn))
+}
+
+// forgetLikeVersion6 forgets some id that shares the row of the given one.
+func (w *world) forgetLikeVersion6(t *testing.T, id string) {
+	w.edit(t, func(ch *change) error { return ch.put(forgottenKeyRow(id), &DeletedKey{Format: format}) })
+}
+
+func collidingID(id string) string {
+	for n := 0; ; n++ {
+		if other := fmt.Sprint("other", n); bytes.Equal(forgottenKeyRow(other), forgottenKeyRow(id)) {
+			return other
+		}
+	}
+}
 
 // editRow changes the row of an access key, as a gateway of version 6 can.
 func (w *world) editRow(t *testing.T, id string, edit func(*AccessKey)) {
@@ -26,60 +71,158 @@ func (w *world) provide(t *testing.T, secret string, expires time.Time) error {
 }
 
 func TestAForgottenKeyDoesNotEndOthersWithItsHash(t *testing.T) {
-	w, ctx := newWorld(t), t.Context()
-	empty := w.allRows(t)
-	id, _ := w.user(t, "ann")
-	collide := func() {
-		w.pass(time.Hour)
-		must(t, w.one.change(ctx, func(ch *change) error { return ch.forget(id) }))
+	for _, steps := range [][]string{{"7", "drop"}, {"drop", "7"}, {"6", "drop"}, {"6", "7", "drop", "7", "drop"}} {
+		w := newWorld(t)
+		empty := w.allRows(t)
+		id, secret := w.user(t, "ann")
+		backup := w.allRows(t)
+		for _, step := range steps {
+			switch step {
+			case "6":
+				w.forgetLikeVersion6(t, id)
+			case "7":
+				w.edit(t, func(ch *change) error { return ch.forget(collidingID(id)) })
+			case "drop":
+				w.restore(t, empty)
+			}
+		}
+		if report := w.restore(t, backup); len(report) > 0 || w.secretInUse(t, id) != secret {
+			t.Errorf("%q: undoing a restore ends the key: %q", steps, report)
+		}
 	}
-	collide()
-	undo := w.allRows(t)
-	w.restore(t, empty)
-	if report := w.restore(t, undo); len(report) > 0 || w.secretInUse(t, id) == "" {
-		t.Fatalf("undoing a restore ends the key: %q", report)
-	}
-
-	w.restore(t, empty)
-	collide()
-	partial := Revocations{}
-	for _, r := range w.allRows(t) {
-		partial.See(r.Key, r.Value)
-	}
-	w.restore(t, undo)
-	if w.secretInUse(t, id) != "" {
-		t.Error("a key that may have been deleted works")
-	}
-	must(t, w.one.SetKey(ctx, w.home, "ann", id, true))
-	if w.secretInUse(t, id) == "" {
-		t.Error("the key's secret is lost")
-	}
-
-	w = newWorld(t)
-	w.restore(t, undo)
-	must(t, partial.CarryOver(ctx, w.meta, ashlar.NewID(), false, func(line string) { t.Errorf("with an incomplete journal: %s", line) }))
 }
 
-func TestARestoreAfterAReplacementByVersion6(t *testing.T) {
-	for secret, works := range map[string]string{"first secret": "first secret", "second secret": ""} {
-		w := newWorld(t)
-		w.user(t, "ann")
-		must(t, w.provide(t, "first secret", time.Time{}))
+func TestAForgottenKeyDoesNotReturn(t *testing.T) {
+	for _, how := range []string{"listed", "pushed out", "by version 6"} {
+		w, ctx := newWorld(t), t.Context()
+		empty := w.allRows(t)
+		id, secret := w.user(t, "ann")
 		backup := w.allRows(t)
-		w.pass(time.Hour)
-		must(t, w.provide(t, secret, w.one.clock().Add(time.Hour)))
-		w.editRow(t, "app", func(k *AccessKey) { k.SecretNs = 0 })
-		must(t, w.one.change(t.Context(), func(ch *change) error {
-			ch.drop(revokedRow(w.home, "app"))
-			return nil
-		}))
-		report := w.restore(t, backup)
-		if w.secretInUse(t, "app") != works {
-			t.Errorf("%s: want the secret %q after %q", secret, works, report)
+		w.forgetLikeVersion6(t, id)
+		w.restore(t, empty) // which spares it
+		w.restore(t, backup)
+		w.edit(t, func(ch *change) error {
+			ch.drop(accessKeyRow(id))
+			return ch.forget(id)
+		})
+		switch how {
+		case "pushed out":
+			f := &DeletedKey{}
+			w.edit(t, func(ch *change) error {
+				_, err := ch.read(forgottenKeyRow(id), f)
+				must(t, err)
+				for n := range uint64(forgottenMax) {
+					f.addHashes(1, n+1)
+				}
+				return ch.put(forgottenKeyRow(id), f)
+			})
+			if len(f.Forgotten) != forgottenMax {
+				t.Errorf("the row has %d hashes", len(f.Forgotten))
+			}
+		case "by version 6":
+			w.forgetLikeVersion6(t, id)
 		}
-		must(t, w.provide(t, secret, time.Time{}))
-		if w.secretInUse(t, "app") != secret {
-			t.Errorf("%s is not accepted", secret)
+		partial := Revocations{}
+		for _, r := range w.allRows(t) {
+			partial.See(r.Key, r.Value)
+		}
+		w.restore(t, empty)
+		if w.restore(t, backup); w.secretInUse(t, id) != "" {
+			t.Errorf("%s: the key works", how)
+		}
+		if how == "listed" {
+			continue
+		}
+		must(t, w.one.SetKey(ctx, w.home, "ann", id, true))
+		if w.secretInUse(t, id) != secret {
+			t.Errorf("%s: the secret is lost, although its fate is in doubt", how)
+		}
+		w = newWorld(t)
+		w.restore(t, backup)
+		must(t, partial.CarryOver(ctx, w.meta, ashlar.NewID(), false, func(line string) { t.Errorf("with an incomplete journal: %s", line) }))
+	}
+}
+
+func TestARestoreEndsOnlyARevokedSecret(t *testing.T) {
+	const first, second = "first secret", "second secret"
+	type steps struct {
+		*world
+		t     *testing.T
+		empty []meta.Row
+	}
+	by7 := func(s steps, secret string) {
+		s.pass(time.Hour)
+		must(s.t, s.provide(s.t, secret, s.one.clock().Add(24*time.Hour)))
+	}
+	by6 := func(s steps, secret string) {
+		by7(s, secret)
+		s.editRow(s.t, "app", func(k *AccessKey) { k.SecretNs, k.SecretMayBeOlder = 0, false })
+		s.edit(s.t, func(ch *change) error {
+			ch.drop(revokedRow(s.home, "app"))
+			return nil
+		})
+	}
+	createFor := func(s steps, user string) {
+		_, err := s.one.ImportKey(s.t.Context(), s.home, user, ImportedKey{ID: "app", Secret: first})
+		must(s.t, err)
+	}
+	for name, c := range map[string]struct {
+		since      func(steps)
+		works      bool
+		needsKeys  bool
+		thenSecret string
+	}{
+		"a policy by version 6":        {since: func(s steps) { by6(s, first) }, works: true},
+		"a policy by version 6 and 7":  {since: func(s steps) { by6(s, first); by7(s, first) }, works: true},
+		"a secret by version 6":        {since: func(s steps) { by6(s, second) }, thenSecret: second},
+		"a secret by 6, a policy by 7": {since: func(s steps) { by6(s, second); by7(s, second) }, thenSecret: second},
+		"a policy by 6, a secret by 7": {since: func(s steps) { by6(s, first); by7(s, second) }, thenSecret: second},
+		"renewed by version 6 after it expired": {since: func(s steps) {
+			by6(s, first)
+			s.pass(48 * time.Hour)
+			by6(s, first)
+		}, works: true, needsKeys: true},
+		"deleted, and created by hand": {since: func(s steps) {
+			must(s.t, s.one.DeleteKey(s.t.Context(), s.home, "ann", "app"))
+			createFor(s, "ann")
+		}, works: true, needsKeys: true},
+		"moved": {since: func(s steps) {
+			must(s.t, s.one.DeleteKeyToMove(s.t.Context(), s.home, "ann", "app"))
+			createFor(s, "bob")
+		}, works: true, needsKeys: true},
+		"deleted, and created for another user": {since: func(s steps) {
+			must(s.t, s.one.DeleteKey(s.t.Context(), s.home, "ann", "app"))
+			createFor(s, "bob")
+		}},
+		"dropped, and provided again": {since: func(s steps) { s.restore(s.t, s.empty); by7(s, first) }, works: true},
+		"a secret by 7, and dropped":  {since: func(s steps) { by7(s, second); s.restore(s.t, s.empty) }, thenSecret: second},
+		"a secret by 6, and dropped":  {since: func(s steps) { by6(s, second); s.restore(s.t, s.empty) }, thenSecret: second},
+	} {
+		for _, opens := range []bool{true, false} {
+			if c.needsKeys && !opens {
+				continue
+			}
+			t.Run(fmt.Sprintf("%s, keyring %t", name, opens), func(t *testing.T) {
+				w, keys := newRestoreWorld(t, opens)
+				w.user(t, "ann")
+				w.user(t, "bob")
+				empty := w.allRows(t)
+				must(t, w.provide(t, first, time.Time{}))
+				backup := w.allRows(t)
+				c.since(steps{w, t, empty})
+				for range 2 {
+					if report := w.restore(t, backup, keys...); (w.secretInUse(t, "app") == first) != c.works {
+						t.Fatalf("the key works: %t, after %q", !c.works, report)
+					}
+				}
+				if c.thenSecret == "" {
+					return
+				}
+				must(t, w.provide(t, c.thenSecret, time.Time{}))
+				if w.secretInUse(t, "app") != c.thenSecret {
+					t.Errorf("%s is not accepted", c.thenSecret)
+				}
+			})
 		}
 	}
 }

@@ -115,7 +115,7 @@ func (ch *change) succeed(a *iam.Account, stored, k *AccessKey, given ImportedKe
 	case err != nil:
 		return err
 	case same:
-		k.SecretNs = stored.secretSince()
+		k.SecretNs, k.SecretMayBeOlder = stored.secretSince(), stored.datedByVersion6()
 		k.setRevoked(stored.IsRevoked())
 		return nil
 	}
@@ -124,6 +124,7 @@ func (ch *change) succeed(a *iam.Account, stored, k *AccessKey, given ImportedKe
 		return err
 	}
 	k.SecretNs = max(k.CreatedNs, stored.secretSince()+1, deleted.SecretNs+1) // clocks can differ
+	k.SecretMayBeOlder = false                                                // the change may be attempted again
 	k.setRevoked(false)
 	if stored.Secret == nil || given.undoes {
 		return nil
@@ -201,8 +202,13 @@ func (ch *change) addDeleted(key []byte, ours *meta.Row, theirs []byte) error {
 		return ch.put(key, a)
 	}
 	a, b := &DeletedKey{}, &DeletedKey{}
-	if err := both(a, b); err != nil || b.SecretNs <= a.SecretNs {
+	switch err := both(a, b); {
+	case err != nil:
 		return err
+	case isForgottenKeyRow(string(key)):
+		return ch.addForgotten(key, a, b)
+	case b.SecretNs <= a.SecretNs:
+		return nil
 	}
 	return ch.put(key, b)
 }

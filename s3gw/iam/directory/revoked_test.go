@@ -13,6 +13,7 @@ import (
 	"ashlar/daemon/meta/metatest"
 	"ashlar/internal/seedtest"
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/store"
 )
 
 func (w *world) allRows(t *testing.T) (rows []meta.Row) {
@@ -24,7 +25,7 @@ func (w *world) allRows(t *testing.T) (rows []meta.Row) {
 }
 
 // restore puts the rows of a backup in place of the present ones, and carries the revocations over twice.
-func (w *world) restore(t *testing.T, backup []meta.Row) (report []string) {
+func (w *world) restore(t *testing.T, backup []meta.Row, keys ...store.Keys) (report []string) {
 	present, run := Revocations{}, ashlar.NewID()
 	for _, r := range w.allRows(t) {
 		present.See(r.Key, r.Value)
@@ -37,9 +38,9 @@ func (w *world) restore(t *testing.T, backup []meta.Row) (report []string) {
 		if begun, err := Carried(t.Context(), w.meta, run); err != nil || begun != again {
 			t.Fatalf("Carried says %t: %v", begun, err)
 		}
-		must(t, present.CarryOver(t.Context(), w.meta, run, true, func(line string) { report = append(report, line) }))
+		must(t, present.CarryOver(t.Context(), w.meta, run, true, func(line string) { report = append(report, line) }, keys...))
 	}
-	w.one = New(w.meta, w.one.Static, Options{Clock: w.one.clock, Sleep: w.pass})
+	w.one = New(w.meta, w.one.Static, Options{Clock: w.one.clock, Sleep: w.pass, Keys: w.one.keys})
 	return report
 }
 
@@ -53,10 +54,13 @@ func (w *world) secretInUse(t *testing.T, id string) string {
 // The model is the set of secrets that somebody has revoked. Only a person takes one out of it.
 func TestARevokedSecretReturnsOnlyByHand(t *testing.T) {
 	random := seedtest.Rand(t)
-	for range 30 {
-		w, ctx := newWorld(t), t.Context()
+	for n := range 200 {
+		w, keys := newRestoreWorld(t, n%2 == 0)
+		ctx := t.Context()
 		w.user(t, "ann")
 		revoked, backups, steps := map[string]bool{}, [][]meta.Row{w.allRows(t)}, ""
+		// A restore without a keyring cannot remember a secret. It rejects the id instead, until a person creates the key.
+		var unremembered []string
 		held := func() string { // also by an inactive key
 			k := &AccessKey{}
 			if version, _ := w.one.get(ctx, accessKeyRow("app"), k); version == 0 {
@@ -83,6 +87,9 @@ func TestARevokedSecretReturnsOnlyByHand(t *testing.T) {
 				if step == "create" && w.secretInUse(t, "app") == secret {
 					delete(revoked, secret)
 				}
+				for ; step == "create" && len(unremembered) > 0; unremembered = unremembered[1:] {
+					delete(revoked, unremembered[0])
+				}
 			case "edit":
 				_ = w.one.EditKey(ctx, w.home, "ann", "app", func(k *ImportedKey) { k.Secret = secret }) // the outcome is checked below
 			case "delete":
@@ -95,7 +102,14 @@ func TestARevokedSecretReturnsOnlyByHand(t *testing.T) {
 			case "back up":
 				backups = append(backups, w.allRows(t))
 			case "restore":
-				w.restore(t, backups[random.IntN(len(backups))])
+				backup, inUse := backups[random.IntN(len(backups))], w.secretInUse(t, "app")
+				w.restore(t, backup, keys...)
+				if keys == nil && revoked[before] && held() != before {
+					unremembered = append(unremembered, before)
+				}
+				if keys != nil && inUse != "" && inUse == w.activeSecretIn(t, backup) && held() != inUse {
+					t.Fatalf("%q is lost:%s", inUse, steps)
+				}
 			}
 			if step != "restore" && held() != before {
 				revoked[before] = true

@@ -17,6 +17,7 @@ import (
 	"ashlar/daemon/meta/journal"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/store"
 	"ashlar/tools/internal/recovery/journalread"
 )
 
@@ -82,7 +83,14 @@ func (r revocations) carryOver(ctx context.Context, rows meta.Store, run ashlar.
 		complete = false
 		r.say("Warning: the journal on the disks is incomplete, so revocations since the backup may be missing from it. Repeat them.")
 	}
-	return present.CarryOver(ctx, rows, run, complete, func(done string) { r.say("%s", done) })
+	var keys []store.Keys
+	if r.Keyring != nil {
+		keys = append(keys, r.Keyring)
+	}
+	if r.Vault != nil {
+		keys = append(keys, r.Vault)
+	}
+	return present.CarryOver(ctx, rows, run, complete, func(done string) { r.say("%s", done) }, keys...)
 }
 
 // revokeCertificates gives the quorum the revocations and the names key of the cluster maps in the journal. It returns
