@@ -33,7 +33,7 @@ type restoring struct {
 
 func (r *restoring) addFlags(cmd *cobra.Command) {
 	r.cmd = addYes(cmd)
-	cmd.Flags().StringVar(&r.run.KeyringFile, "keyring", "", "the cluster's keyring, which a backup of version 6 needs (default: that of gateway.toml)")
+	cmd.Flags().StringVar(&r.run.KeyringFile, "keyring", "", "the cluster's keyring, to compare secrets and for a backup of version 6 (default: that of gateway.toml)")
 	cmd.Flags().BoolVar(&r.run.AcceptMissingKeys, "accept-missing-keys", false, "continue although the keyring does not open the journal, so that revoked keys can return")
 	cmd.Flags().BoolVar(&r.dryRun, "dry-run", false, "name all objects that the restore would hide or make unreadable in the running store, and change nothing")
 	cmd.Flags().BoolVar(&r.acceptUnreadable, "accept-unreadable-objects", false, "restore although the data of some objects in the backup is gone, or cannot be checked")

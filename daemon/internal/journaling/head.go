@@ -171,6 +171,10 @@ func Begun(ctx context.Context, store meta.Store, m *topology.Map, shard ashlar.
 func Needed(ctx context.Context, store meta.Store, m *topology.Map, owner ashlar.Owner) (bool, error) {
 	stream, ok := journal.ParseKey(owner.Key)
 	bypassed, isBypass := journal.ParseBypassKey(owner.Key)
+	revoked, session, isRevocation := journal.ParseRevokedKey(owner.Key)
+	if isRevocation {
+		stream, ok = journal.Stream{Session: session}, true
+	}
 	if isBypass {
 		stream, ok = bypassed, true
 	}
@@ -184,6 +188,12 @@ func Needed(ctx context.Context, store meta.Store, m *topology.Map, owner ashlar
 	// The journal of before a restore may be all that is left of what was written after the backup.
 	if stream.Session < h.Root && !m.Restore.Created.IsZero() {
 		return true, nil
+	}
+	if isRevocation && revoked == journal.RevokedCertificates {
+		return h.Map == nil || h.Map.Stream.Session <= session, nil
+	}
+	if isRevocation {
+		return !h.usable() || h.last().Session <= session || h.last().End == 0, nil
 	}
 	if isBypass { // a record of a later session replaces it
 		return h.last().Session <= stream.Session || h.last().End == 0, nil

@@ -78,6 +78,8 @@ type session struct {
 	// bypassFailed says that the last attempt to write the marker for the next record has failed.
 	bypassFailed bool
 
+	revocations revocations
+
 	names   names
 	witness witness
 	written time.Time // when the rows of the last record were read
@@ -97,6 +99,7 @@ func (s *session) run(ctx context.Context) error {
 	if err := s.begin(ctx); err != nil {
 		return err
 	}
+	s.loadRevocations(ctx)
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for awaited := true; ; {
@@ -175,6 +178,10 @@ func (s *session) step(ctx context.Context, awaited bool) (alarm, error) {
 		if err := s.writeChanges(ctx); err != nil {
 			return wake, err
 		}
+	}
+	s.deleteJournaledRevocations(ctx)
+	if ashlar.Is(s.mapping.err, ashlar.Full) {
+		s.saveCertificates(ctx)
 	}
 	if len(s.bypasses) > 0 { // only a further record replaces the marker
 		wake.at(time.Now())
@@ -538,8 +545,15 @@ func (s *session) changes(view *replica.View) (replica.Rows, error) {
 func (s *session) store(ctx context.Context, stripe ashlar.Stripe, owner ashlar.Owner, data []byte) error {
 	var fullSince time.Time
 	var retry bypassRetry
+	saveRevocations := func() {
+		if s.l.Mode() == replica.JournalFull {
+			s.saveAccess(ctx)
+			s.saveCertificates(ctx)
+		}
+	}
 	for failures := 0; ; failures++ {
 		mapChanged := s.w.cfg.MapChanged()
+		saveRevocations() // first, because the attempt can take long
 		err := s.w.cfg.Stripes.WriteJournal(ctx, stripe, owner, data, s.w.changes)
 		if err == nil || ctx.Err() != nil {
 			return err
@@ -564,6 +578,7 @@ func (s *session) store(ctx context.Context, stripe ashlar.Stripe, owner ashlar.
 		if s.bypassFailed && s.l.Mode() == replica.JournalFull && retry.begin(s.w.cfg.Maps().Epoch) {
 			_ = s.writeBypass(ctx) // deletes continue without it
 		}
+		saveRevocations()
 		s.w.awaitRetry(ctx, s.l, mapChanged, failures)
 	}
 }

@@ -283,7 +283,7 @@ func (s *session) startMap(ctx context.Context, m *topology.Map) {
 			}
 			s.touch(s.head.Map == nil || s.layoutRecord == recordAfterCommit)
 			s.head.MapMark = m.Mark()
-			s.head.Map, s.writtenMap = &x, m
+			s.head.Map, s.writtenMap, s.revocations.certificates = &x, m, m.Revoked
 			s.epoch, s.attempted = m.Epoch, nil
 			if !s.newLayout(s.w.cfg.Maps()) {
 				s.mapping.notBefore = time.Now().Add(mapEvery)

@@ -50,6 +50,17 @@
 // journal's last record is later than all markers. Below feature level 6 a leader may write none. Deletes
 // also continue if no disk accepts the marker.
 //
+// # Revocations on full disks
+//
+// A recovery must not undo a revocation that has bypassed the journal. So the leader of shard 0 writes records of one
+// stripe, which a full disk accepts like bypass markers. Owner.Part numbers those of a session together.
+//
+//	shard-0/SESSION/access/bypass         the rows of DecidesAccess that have changed since the journal's end, as at To
+//	shard-0/SESSION/certificates/bypass   the revoked certificates of the cluster map of epoch To, as JSON
+//
+// A reader applies the rows after the journal's last record, unless that is of a later session or has reached To. It
+// adds the certificates to any map. Version 6 stores these records, and ignores them.
+//
 // # Restore markers
 //
 // Each history that a restore or a recovery begins adds a stripe without rows to shard-3/restores.

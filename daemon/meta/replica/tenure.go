@@ -47,6 +47,8 @@ func JournaledRow(index uint64) meta.Put {
 type progress struct {
 	// changed and deleted are at least the indexes of the last write and the last deletion.
 	changed, deleted atomic.Uint64
+	// access is the same for the rows of journal.DecidesAccess.
+	access atomic.Uint64
 	// journaled is the value of JournaledRow, or 0.
 	journaled atomic.Uint64
 	// advanced: a session has committed that row in this run of the host.
@@ -57,6 +59,7 @@ type progress struct {
 func (p *progress) load(db *pebble.DB, id ashlar.ReplicaID, state *appliedState) error {
 	p.changed.Store(state.index)
 	p.deleted.Store(state.index)
+	p.access.Store(state.index)
 	p.journaled.Store(0)
 	raw, closer, err := db.Get(append(append(machinePrefix(id, state.generation), partRows), journaledKey...))
 	if err == nil {
@@ -74,6 +77,9 @@ func (p *progress) load(db *pebble.DB, id ashlar.ReplicaID, state *appliedState)
 func (p *progress) note(txn *meta.Txn, index uint64) {
 	if slices.ContainsFunc(txn.Deletes, journal.Covers) {
 		p.deleted.Store(index)
+	}
+	if writesAccess(txn) {
+		p.access.Store(index)
 	}
 	if writesCovered(txn) {
 		p.changed.Store(index)
@@ -93,6 +99,11 @@ func writesCovered(txn *meta.Txn) bool {
 		slices.ContainsFunc(txn.Adds, func(a meta.Add) bool { return journal.Covers(a.Key) })
 }
 
+func writesAccess(txn *meta.Txn) bool {
+	return slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return journal.DecidesAccess(p.Key) }) ||
+		slices.ContainsFunc(txn.Deletes, journal.DecidesAccess)
+}
+
 // JournalMode says whether responses wait for the journal.
 type JournalMode uint8
 
@@ -102,7 +113,7 @@ const (
 	// JournalOff: the shard has no journal yet, and nothing waits.
 	JournalOff
 	// JournalFull: reads and removals do not wait, for only they make space. Other transactions
-	// that would wait are rejected.
+	// that would wait are rejected. A removal that revokes access waits for Tenure.SetAccessSaved.
 	JournalFull
 	// JournalReadOnly: no disk accepts writes. Reads do not wait, and transactions that would are rejected.
 	JournalReadOnly
@@ -127,6 +138,7 @@ type Tenure struct {
 
 	changes, waiters chan struct{} // of capacity 1
 	durable          atomic.Uint64
+	accessSaved      atomic.Uint64
 	mode             atomic.Uint32
 
 	mu       sync.Mutex
@@ -188,6 +200,22 @@ func (t *Tenure) SetDurable(index uint64) {
 
 // Durable returns what SetDurable said last.
 func (t *Tenure) Durable() uint64 { return t.durable.Load() }
+
+// AccessChanged is Changed for the rows of journal.DecidesAccess, which only shard 0 has.
+func (t *Tenure) AccessChanged() uint64 {
+	if t.r.shard != 0 {
+		return 0
+	}
+	return t.r.machine.journal.access.Load()
+}
+
+// SetAccessSaved says that changes of those rows up to an index need not wait for a journal that is full.
+func (t *Tenure) SetAccessSaved(index uint64) {
+	if index > t.accessSaved.Load() {
+		t.accessSaved.Store(index)
+		t.announce()
+	}
+}
 
 // SetMode says whether responses wait from now on.
 func (t *Tenure) SetMode(mode JournalMode) {
@@ -326,8 +354,12 @@ func (h *Host) committed(ctx context.Context, opts meta.Options, r *replica, t *
 	if t == nil {
 		return r.notLeader()
 	}
+	var access uint64
+	if writesAccess(txn) {
+		access = t.AccessChanged()
+	}
 	exempt := func(mode JournalMode) bool {
-		return mode == JournalOff && !opts.Journaled || mode == JournalFull && removes(opts, txn)
+		return mode == JournalOff && !opts.Journaled || mode == JournalFull && removes(opts, txn) && t.accessSaved.Load() >= access
 	}
 	if err := t.await(ctx, t.Changed(), exempt); err != nil {
 		return err

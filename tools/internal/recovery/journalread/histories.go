@@ -86,6 +86,11 @@ func (s *Set) Select(id ashlar.ShardID, keep func(session uint64) bool) *Set {
 			some.bypasses[name] = part
 		}
 	}
+	for _, r := range s.revocations {
+		if keep(r.session) {
+			some.revocations = append(some.revocations, r)
+		}
+	}
 	for name, stripes := range s.streams {
 		if name.Shard == id && keep(name.Session) {
 			some.streams[name] = stripes

@@ -48,6 +48,7 @@ func (s *Set) After(ctx context.Context, id ashlar.ShardID, v Replica) *Shard {
 	}
 	sh.Checkpoints = []Checkpoint{base}
 	sh.follow(records)
+	w.findAccess()
 	if _, forked := sh.Lineage().Fork(v.Mark); forked || w.newer != nil || ctx.Err() != nil {
 		return nil
 	}
@@ -64,6 +65,7 @@ func (s *Set) Remains(ctx context.Context, id ashlar.ShardID) *Shard {
 	}
 	w.sh.Checkpoints = []Checkpoint{{}}
 	w.sh.follow(records)
+	w.findAccess()
 	if len(w.sh.records) == 0 || w.newer != nil {
 		return nil
 	}

@@ -44,7 +44,7 @@ func (sh *Shard) Rows(ctx context.Context, opt Options, fn func(meta.Row) error)
 			return err
 		}
 	}
-	if err := sh.sort(ctx, changes, records, opt.InGaps); err != nil {
+	if err := sh.sort(ctx, changes, slices.Concat(records, sh.access), opt.InGaps); err != nil {
 		return err
 	}
 	withoutLineage := func(r meta.Row) error { // its log indexes mean nothing in a new log
@@ -82,7 +82,7 @@ func (sh *Shard) sort(ctx context.Context, changes *sorter, records []record, in
 // EachChange calls fn for every change that can be read, oldest first, with the number of gaps before it.
 // A nil value deletes the row. Fn may keep key and value.
 func (sh *Shard) EachChange(ctx context.Context, fn func(gaps int, key, value []byte) error) error {
-	return eachChange(ctx, sh.records, fn)
+	return eachChange(ctx, slices.Concat(sh.records, sh.access), fn)
 }
 
 func eachChange(ctx context.Context, records []record, fn func(gaps int, key, value []byte) error) error {

@@ -45,9 +45,11 @@ type Set struct {
 	witnesses map[string]Witness
 	// bypasses has the number of the last bypass marker of each stream of changes.
 	bypasses map[journal.Stream]uint32
-	headless map[ashlar.StripeID][]piece
-	remnants []Piece
-	keys     *keys
+	// revocations are in the order of their writing.
+	revocations []revocationRecord
+	headless    map[ashlar.StripeID][]piece
+	remnants    []Piece
+	keys        *keys
 }
 
 func (s *Set) prepare() {
@@ -93,6 +95,10 @@ func (s *Set) Add(p Piece) {
 	}
 	s.prepare()
 	if s.addBypass(p.Owner) {
+		return
+	}
+	if st := s.revocationStripe(p); st != nil {
+		st.pieces = append(st.pieces, piece{p.Index, p.Read, p.ReadPart})
 		return
 	}
 	name, ok := journal.ParseKey(p.Owner.Key)
@@ -183,6 +189,8 @@ func (s *Set) Maps(ctx context.Context) ([]Map, error) {
 		m.Err = err
 		if err != nil {
 			m.Map = nil
+		} else {
+			s.addRevoked(ctx, m.Map)
 		}
 		all = append(all, m)
 	}

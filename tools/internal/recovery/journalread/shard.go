@@ -51,6 +51,7 @@ type Shard struct {
 	baseSum   []byte
 	lineage   []byte   // the value of that row in the checkpoint
 	records   []record // the first Records of them have no gap
+	access    []record // the revocation records that follow them
 }
 
 // Witness is the stripe that is deleted before a change is acknowledged without the journal.
@@ -98,6 +99,9 @@ func (s *Set) Shard(ctx context.Context, id ashlar.ShardID) (*Shard, error) {
 	}
 	w := &walk{ctx: ctx, names: names, sh: &Shard{ID: id, set: s, newest: names[0].Session}, see: s.See}
 	found := w.run()
+	if found {
+		w.findAccess()
+	}
 	switch {
 	case ctx.Err() != nil:
 		return nil, ashlar.E(op, subject, ashlar.Unavailable, context.Cause(ctx))
@@ -141,7 +145,7 @@ func (sh *Shard) Digest() []byte {
 	h := sha256.New()
 	fmt.Fprintln(h, sh.Cluster, sh.ID, sh.newest, len(sh.baseSum))
 	h.Write(sh.baseSum)
-	for _, r := range sh.records {
+	for _, r := range slices.Concat(sh.records, sh.access) {
 		h.Write(r.sum)
 	}
 	return h.Sum(nil)

@@ -7,10 +7,10 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/meta/journal"
 	"ashlar/internal/diskstate"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
@@ -88,9 +88,9 @@ func space(r *segment.Record) int64 {
 }
 
 // fits follows the segment log, which keeps some space for the first stripe of a journal record, and always
-// accepts a bypass marker.
+// accepts a bypass marker or a revocation record.
 func (d *disk) fits(r *segment.Record, capacity int64) bool {
-	if _, isBypass := journal.ParseBypassKey(r.Owner.Key); isBypass && r.Stripe.IsJournal() {
+	if r.Stripe.IsJournal() && strings.HasSuffix(r.Owner.Key, "/bypass") {
 		return true
 	}
 	if r.Stripe.IsJournal() && r.Owner.Offset == 0 {

@@ -134,3 +134,98 @@ func TestARestoreWithoutTheJournalsKeyNeedsConsent(t *testing.T) {
 		}
 	})
 }
+
+func TestARevocationOnFullDisksSurvivesTheStateDirectories(t *testing.T) {
+	for name, shape := range map[string]Shape{"one disk": oneDisk, "three hosts": threeHosts} {
+		for _, then := range []string{"recover", "restart and recover", "restore", "free space and recover"} {
+			t.Run(name+", "+then, func(t *testing.T) {
+				runHistories(t, shape, func(h *histories) { h.revokeOnFullDisks(then) })
+			})
+		}
+	}
+}
+
+func (h *histories) revokeOnFullDisks(then string) {
+	accounts, err := iam.NewStatic(iam.KeyConfig{}, nil)
+	must(err)
+	users := func() *directory.Directory {
+		return directory.New(client.NewMeta(h.operator.Map, h.operatorsHosts.Shards), accounts, directory.Options{})
+	}
+	cram := func(by int) {
+		h.change(func() {
+			for _, d := range h.disks {
+				d.crammed += by
+			}
+		})
+	}
+	h.beginHidingNames()
+	tenant := &directory.Tenant{Name: "lab"}
+	_, err = users().CreateTenant(h.ctx, tenant)
+	must(err)
+	a, ids := tenant.Account(), []string{"deleted", "inactive", "activated", "kept"}
+	_, err = users().Create(h.ctx, a, directory.User, &directory.Principal{Name: "ann", Path: "/"})
+	must(err)
+	for _, id := range ids {
+		_, err = users().ImportKey(h.ctx, a, "ann", directory.ImportedKey{ID: id, Secret: strings.Repeat("s", 40)})
+		must(err)
+	}
+	stream := h.createBackup()
+	h.wait(time.Minute)
+
+	cram(1)
+	_, err = h.operator.Revoke(h.ctx, wire.RoleGateway, "stolen")
+	must(err)
+	h.wait(health.JournalLagMax)
+	must(users().ForRemoval().SetKey(h.ctx, a, "ann", "activated", false))
+	must(users().ForRemoval().DeleteKey(h.ctx, a, "ann", "deleted"))
+	h.wait(health.JournalLagMax)
+	if then == "restart and recover" {
+		for range 3 {
+			for _, one := range h.hosts {
+				h.crash(one, 0)
+				h.start(one)
+			}
+			h.wait(time.Minute)
+		}
+	}
+	if n, copies := len(h.pieces("/access/"))+len(h.pieces("/certificates/")), h.operator.Map().Settings.JournalCopies().Pieces(); n != 2*copies {
+		h.t.Errorf("the disks have %d pieces of revocation records, want two records of %d", n, copies)
+	}
+	must(users().ForRemoval().SetKey(h.ctx, a, "ann", "inactive", false))
+	if len(h.hosts) > 1 { // otherwise the response has waited
+		h.wait(health.JournalLagMax)
+	}
+	if _, n := h.showing("inactive"); n > 0 {
+		h.t.Errorf("%d pieces of the journal show the id of an access key", n)
+	}
+
+	switch then {
+	case "restore":
+		h.eraseQuorum()
+		cram(-1)
+		h.restoreFrom(stream)
+	case "free space and recover":
+		cram(-1)
+		h.wait(10 * time.Minute)
+		must(users().SetKey(h.ctx, a, "ann", "activated", true))
+		h.wait(health.JournalLagMax)
+		if n := len(h.pieces("/access/")) + len(h.pieces("/certificates/")); n > 0 {
+			h.t.Errorf("%d pieces of revocation records are left", n)
+		}
+		h.recoverFromDisks()
+	default:
+		found := h.examineDisks()
+		cram(-1)
+		h.restoreFindings(found)
+	}
+	h.wait(health.JournalLagMax)
+	for _, id := range ids {
+		works := id == "kept" || id == "activated" && then == "free space and recover"
+		if _, err := users().Lookup(h.ctx, id, ""); works && err != nil || !works && !errors.Is(err, sigv4.ErrUnknownKey) {
+			h.t.Errorf("the key %s: %v", id, err)
+		}
+	}
+	if has := h.operator.Map().Revoked; len(has) != 1 || has[0].Name != "stolen" {
+		h.t.Errorf("the map revokes %v", has)
+	}
+}

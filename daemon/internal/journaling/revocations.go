@@ -1,0 +1,180 @@
+package journaling
+
+// While the disks are too full for the journal, the leader of shard 0 writes what revokes access into the space of
+// tombstones (see package journal). Deleting needs that space, so each record replaces the one before it.
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/journal"
+	"ashlar/placement/topology"
+)
+
+// revocationsKey is that of the row which lists the records, so that a later session can delete them.
+var revocationsKey = []byte{journal.RowKind, 'r'}
+
+type revocationRecord struct {
+	Kind    journal.Revoked `json:"kind"`
+	Session uint64          `json:"session"`
+	Part    uint32          `json:"part"`
+	// To is the log index of the rows, or the epoch of the map.
+	To uint64 `json:"to"`
+}
+
+// revocations is what a session knows of the revocation records.
+type revocations struct {
+	records []revocationRecord
+	next    uint32 // the number of the next one: an attempt that has failed may have left other bytes under its own
+	// The rows are saved up to the log index saved, and were last tried at tried.
+	saved, tried uint64
+	// certificates are those that the last map or record of the session revokes.
+	certificates                  []topology.Revocation
+	accessRetry, certificateRetry bypassRetry
+}
+
+func (s *session) loadRevocations(ctx context.Context) {
+	if s.l.Shard() != 0 {
+		return
+	}
+	if row, err := s.l.Get(ctx, 0, revocationsKey); err == nil {
+		_ = json.Unmarshal(row.Value, &s.revocations.records) // the orphan search frees those that are not listed
+	}
+}
+
+// saveAccess writes the rows that decide access, if the journal lacks any. Responses wait only for one attempt:
+// a revocation must work even if no disk accepts a record.
+func (s *session) saveAccess(ctx context.Context) {
+	v, changed := &s.revocations, s.l.AccessChanged()
+	defer s.l.SetAccessSaved(changed)
+	if changed <= max(v.saved, s.head.Index) || changed == v.tried && !v.accessRetry.begin(s.w.cfg.Maps().Epoch) {
+		return
+	}
+	v.tried = changed
+	rows, index, err := s.accessRows()
+	if err == nil && len(rows) > 0 {
+		err = s.writeRevocations(ctx, journal.RevokedAccess, index, rows)
+	}
+	if err != nil {
+		s.log.Error("journal: the disks are full, and a recovery could undo changes of users and access keys", "error", err)
+		return
+	}
+	v.saved, v.accessRetry = index, bypassRetry{}
+}
+
+// accessRows returns the rows that decide access and have changed since the journal's end, as they are at an index.
+func (s *session) accessRows() (record []byte, index uint64, err error) {
+	view, err := s.l.View()
+	if err != nil {
+		return nil, 0, err
+	}
+	defer view.Close()
+	rows, _, err := view.Since(s.head.Index)
+	for some := []byte(nil); err == nil && len(record) <= s.layout.changeBytes; {
+		if some, err = rows(some[:0], changeMax); len(some) == 0 {
+			break
+		}
+		for r := bufio.NewReader(bytes.NewReader(some)); err == nil; {
+			var key, value []byte
+			if key, value, err = journal.ReadRow(r); journal.DecidesAccess(key) {
+				record = journal.AppendRow(record, key, value)
+			}
+		}
+		if err == io.EOF {
+			err = nil
+		}
+	}
+	return record, view.Index, err
+}
+
+// saveCertificates writes the revoked certificates, if the journal may lack any.
+func (s *session) saveCertificates(ctx context.Context) {
+	v, m := &s.revocations, s.w.cfg.Maps()
+	same := func(a, b topology.Revocation) bool {
+		return a.Role == b.Role && a.Name == b.Name && a.Until.Equal(b.Until)
+	}
+	if s.l.Shard() != 0 || len(m.Revoked) == 0 || slices.EqualFunc(m.Revoked, v.certificates, same) || s.head.savedMap().newerThan(m) ||
+		!v.certificateRetry.begin(m.Epoch) {
+		return
+	}
+	record, err := json.Marshal(m.Revoked)
+	if err == nil {
+		err = s.writeRevocations(ctx, journal.RevokedCertificates, uint64(m.Epoch), record)
+	}
+	if err != nil {
+		s.log.Error("journal: the disks are full, and a recovery could undo the revocation of a certificate", "error", err)
+		return
+	}
+	v.certificates, v.certificateRetry = m.Revoked, bypassRetry{}
+}
+
+// writeRevocations makes one attempt to write a record, and then deletes those that it replaces.
+func (s *session) writeRevocations(ctx context.Context, kind journal.Revoked, to uint64, record []byte) error {
+	v, names := &s.revocations, s.names.keyOf(s.w.cfg.Maps())
+	data := append(make([]byte, journal.RecordAt(names)), record...)
+	if len(data) > s.layout.changeBytes {
+		return fmt.Errorf("the changes exceed %s", ashlar.FormatSize(int64(s.layout.changeBytes)))
+	}
+	r := revocationRecord{kind, s.id, v.next, to}
+	v.next++
+	owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: kind.Key(s.id), Part: r.Part}
+	journal.Header{First: true, Last: true, Cluster: s.header.Cluster, To: to, Time: time.Now()}.SealWith(names, owner, data)
+	stripe := s.emptyStripe(owner.Key, owner.Part)
+	stripe.Bytes = uint32(len(data))
+	s.listRevocations(ctx, append(v.records, r))
+	attempt, cancel := context.WithTimeout(ctx, callMax)
+	defer cancel()
+	err := s.w.cfg.Stripes.WriteJournal(attempt, stripe, owner, data, s.w.changes)
+	s.deleteRevocations(ctx, func(old revocationRecord) bool {
+		if err != nil {
+			return old == r
+		}
+		// A session that does not continue the journal does not know what an earlier one has saved.
+		return old != r && old.Kind == kind && (old.Session == s.id || kind == journal.RevokedCertificates || s.head.usable())
+	})
+	return err
+}
+
+// deleteJournaledRevocations deletes the records whose content the journal has.
+func (s *session) deleteJournaledRevocations(ctx context.Context) {
+	s.deleteRevocations(ctx, func(r revocationRecord) bool {
+		if r.Kind == journal.RevokedCertificates {
+			return s.writtenMap != nil && uint64(s.writtenMap.Epoch) >= r.To
+		}
+		return s.head.usable() && s.next > 0 && (r.Session != s.id || s.head.Index >= r.To)
+	})
+}
+
+func (s *session) deleteRevocations(ctx context.Context, replaced func(revocationRecord) bool) {
+	var kept []revocationRecord
+	for _, r := range s.revocations.records {
+		if !replaced(r) {
+			kept = append(kept, r)
+			continue
+		}
+		stripe := s.emptyStripe(r.Kind.Key(r.Session), r.Part)
+		s.jobs.Go(func() { s.w.deleteEverywhere(ctx, stripe) })
+	}
+	if len(kept) < len(s.revocations.records) {
+		s.listRevocations(ctx, kept)
+	}
+}
+
+func (s *session) listRevocations(ctx context.Context, records []revocationRecord) {
+	s.revocations.records = records
+	ctx, cancel := context.WithTimeout(ctx, writeEvery)
+	defer cancel()
+	value, _ := json.Marshal(records) // strings and numbers
+	txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Conds: []meta.Cond{s.fence}, Puts: []meta.Put{{Key: revocationsKey, Value: value}}}
+	if err := s.commitRows(ctx, txn); err != nil {
+		s.log.Debug("journal: a revocation record may be left to the orphan search", "error", err)
+	}
+}
