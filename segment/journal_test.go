@@ -94,3 +94,49 @@ func TestALogThatRejectsChangesTakesBypassMarkersAndStillDeletes(t *testing.T) {
 		log.Close()
 	}
 }
+
+// Each revocation record of the journal is longer than the one that it replaces.
+func TestALogThatRejectsChangesTakesRevocationRecordsAndStillDeletes(t *testing.T) {
+	const segmentBytes = 256 * ashlar.KiB
+	log, err := segment.Open(t.Context(), simdev.New(16*segmentBytes, 512, 1), segment.Options{
+		Disk: ashlar.DiskID{1}, IndexDir: t.TempDir(), SegmentBytes: segmentBytes, CompactBytesPerSecond: -1,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	var next uint64
+	add := func(write ashlar.WriteID, key string, bytes int) (segment.Key, error) {
+		next++
+		r := &segment.Record{Key: fullKey(next), Owner: ashlar.Owner{Key: key}, Data: make([]byte, bytes)}
+		binary.BigEndian.PutUint64(r.Stripe[8:], uint64(write))
+		return r.Key, log.Append(t.Context(), r)
+	}
+	var objects []segment.Key
+	for _, bytes := range []int{60 * ashlar.KiB, ashlar.KiB} {
+		for key, err := add(1, "", bytes); err == nil; key, err = add(1, "", bytes) {
+			objects = append(objects, key)
+		}
+	}
+	for rejected := 0; rejected < 16; {
+		if _, err := add(ashlar.JournalWrite, "shard-0/1/changes", 64); err != nil {
+			rejected++
+		}
+	}
+	var previous segment.Key
+	for bytes := 500; bytes < 60*ashlar.KiB; bytes += 500 {
+		key, err := add(ashlar.JournalWrite, "shard-0/1/access/bypass", bytes)
+		if err == nil {
+			err = log.Delete(t.Context(), previous)
+		}
+		if err != nil {
+			t.Fatalf("a record of %d bytes: %v", bytes, err)
+		}
+		previous = key
+	}
+	for _, key := range objects {
+		if err := log.Delete(t.Context(), key); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
