@@ -175,7 +175,10 @@ func TestRowsAreMergedWithTheDisks(t *testing.T) {
 		slices.SortFunc(o.queued, func(a, b stripe.Missed) int { return int(a.Index) - int(b.Index) })
 		if q := o.queued; len(q) != 3 || q[0].Stripe != orphan || q[1].PieceID != (wire.PieceID{Stripe: short, Index: 2}) ||
 			q[1].Owner.Key != "short" || q[2].PieceID != (wire.PieceID{Stripe: handedOff, Index: 4}) {
-			t.Errorf("queued for repair: %+v", q)
+			t.Fatalf("queued for repair: %+v", q)
+		}
+		if disk, _ := o.queued[2].HandedOff.Disk(4); disk == (ashlar.DiskID{}) || disk == o.m.Seat(handedOff, 4).Disk || o.queued[1].HandedOff != "" {
+			t.Errorf("repair is not told where the pieces are: %+v", o.queued)
 		}
 		if r := o.heartbeats(2, nil); !r.Leads || r.Epoch != 1 || r.Unreadable != 1 || !slices.Equal(r.Objects, []string{"b/lost"}) {
 			t.Errorf("the heartbeat has %+v", r)

@@ -99,6 +99,11 @@ func join(m *topology.Map, lists []placed, end ashlar.StripeID) map[ashlar.Strip
 			} else if was, ok := m.Before(p.Stripe, int(p.Index)); ok && was.Disk == l.Disk {
 				f.mapped |= 1 << p.Index
 			}
+			if f.mapped&(1<<p.Index) == 0 {
+				f.handedOff = f.handedOff.With(int(p.Index), l.Disk)
+			} else {
+				f.handedOff = f.handedOff.Without(int(p.Index))
+			}
 		}
 	}
 	return all

@@ -13,6 +13,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/internal/level"
 	"ashlar/daemon/internal/peer"
+	"ashlar/daemon/locate"
 	"ashlar/daemon/wire"
 	"ashlar/internal/parallel"
 	"ashlar/placement/health"
@@ -74,11 +75,12 @@ type found struct {
 	// pieces are on any disk. positioned ones are on the disk of their position, and mapped ones there or on
 	// the position's previous disk.
 	pieces, positioned, mapped uint64
-	readOnly                   uint64        // on failed disks that serve reads, which the other three leave out
-	unreliable                 uint64        // on failed disks that have lost most of what they list, which readOnly leaves out
-	m                          *topology.Map // under which it was listed
-	row                        *row          // nil if none refers to it, or no rows are merged
-	owner                      *ashlar.Owner // nil until it is asked for
+	readOnly                   uint64           // on failed disks that serve reads, which the other three leave out
+	unreliable                 uint64           // on failed disks that have lost most of what they list, which readOnly leaves out
+	handedOff                  locate.HandedOff // the disks of the pieces that are not mapped
+	m                          *topology.Map    // under which it was listed
+	row                        *row             // nil if none refers to it, or no rows are merged
+	owner                      *ashlar.Owner    // nil until it is asked for
 }
 
 // share counts the ranges that a request selects. Rows is nil if they are counted from the disks alone.

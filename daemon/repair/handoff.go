@@ -4,6 +4,7 @@ package repair
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"time"
 
@@ -11,8 +12,12 @@ import (
 	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/locate"
 	"ashlar/daemon/wire"
+	"ashlar/internal/parallel"
 	"ashlar/placement/topology"
 )
+
+// searchesAtOnce stripes share a sweep over the disks.
+const searchesAtOnce = 256
 
 // parkingBackoff is the pause between looks at pieces that wait for space, which may take months.
 var parkingBackoff = ashlar.Backoff{Min: pauseMin, Max: 15 * time.Minute}
@@ -31,16 +36,99 @@ func (p parking) holds(m *topology.Map, now time.Time) bool {
 // park notes that piece i is intact on a handoff disk. The stripe rests once that is so for all missing pieces.
 func (w *work) park(i int) {
 	w.parked[i] = true
+	w.update(func(j *job) {
+		if j.missing == w.parked {
+			j.parking = parking{w.m.Epoch, time.Now().Add(parkingBackoff.Pause(w.job.failures))}
+		}
+	})
+}
+
+// nearlyFull reports whether the disk at the position of piece i is.
+func nearlyFull(m *topology.Map, id ashlar.StripeID, i int) bool {
+	_, group := m.Group(id)
+	return i < len(group.Disks) && m.Disks[group.Disks[i]].NearlyFull
+}
+
+// knownHandoffDisk returns the live disk on which piece i was reported or last seen.
+func (w *work) knownHandoffDisk(i int) (topology.Seat, bool) {
+	if id, found := w.job.set.handedOff.Disk(i); found {
+		if disk, n := w.m.DiskByID(id); disk != nil && w.m.Live(n) {
+			return locate.Disk(w.m, n), true
+		}
+	}
+	return topology.Seat{}, false
+}
+
+// update changes the stripe's job, if it is still queued.
+func (w *work) update(change func(*job)) {
 	w.q.mu.Lock()
 	defer w.q.mu.Unlock()
-	if j := w.q.mu.stripes[w.job.missed.Stripe]; j != nil && j.missing == w.parked {
-		j.parking = parking{w.m.Epoch, time.Now().Add(parkingBackoff.Pause(w.job.failures))}
+	if j := w.q.mu.stripes[w.job.missed.Stripe]; j != nil {
+		change(j)
 	}
 }
 
-func (w *work) positionNearlyFull(i int) bool {
-	disk, _ := w.m.DiskByID(w.seat(i).Disk)
-	return disk != nil && disk.NearlyFull
+// noteHandedOff records that piece i is intact on a handoff disk, and puts the next attempt off.
+func (w *work) noteHandedOff(i int, at topology.Seat) {
+	w.q.putOff(w.job.missed.Stripe)
+	w.update(func(j *job) {
+		if j.missing[i] {
+			w.q.setHandedOffLocked(j, j.set.handedOff.With(i, at.Disk))
+		}
+	})
+}
+
+func (w *work) forgetHandoffDisk(i int) {
+	w.update(func(j *job) { w.q.setHandedOffLocked(j, j.set.handedOff.Without(i)) })
+}
+
+// notHandedOff yields the stripes that are still at risk after a search for the pieces that full disks lack. Those
+// that need no search come first.
+func (q *Queue) notHandedOff(ctx context.Context, risky []job) iter.Seq[job] {
+	return func(yield func(job) bool) {
+		var doubtful []*work
+		for _, j := range risky {
+			if j.failures == 0 && lacksAtFullDisk(q.cfg.Maps(), &j) {
+				doubtful = append(doubtful, &work{q: q, m: q.cfg.Maps(), job: j, ctx: ctx})
+			} else if !yield(j) {
+				return
+			}
+		}
+		for some := range slices.Chunk(doubtful, searchesAtOnce) {
+			parallel.Each(len(some), slices.All(some), func(_ int, w *work) { w.search() })
+			for _, w := range some {
+				if w.noteFound() && !yield(w.job) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func lacksAtFullDisk(m *topology.Map, j *job) bool {
+	for i, missing := range j.missing {
+		if missing && nearlyFull(m, j.missed.Stripe, i) {
+			return true
+		}
+	}
+	return false
+}
+
+// noteFound records what the search has found, unless an attempt knows better. It reports whether the stripe is
+// still at risk.
+func (w *work) noteFound() (atRisk bool) {
+	w.update(func(j *job) {
+		for i, missing := range j.missing {
+			if !missing || j.failures > 0 {
+				continue
+			}
+			if found := w.elsewhere(i); len(found) > 0 {
+				w.q.setHandedOffLocked(j, j.set.handedOff.With(i, found[0].Disk))
+			}
+		}
+		atRisk = survives(w.m, j.missed.Stripe, j.missed.Code, j.missing, j.set.handedOff).Disks <= 0
+	})
+	return atRisk
 }
 
 // put stores a piece on one disk.
@@ -54,7 +142,7 @@ func (w *work) put(ctx context.Context, at topology.Seat, piece *wire.Piece) err
 }
 
 // handOff returns the handoff disk that has the piece now, and whether it was written for that. It returns
-// the position's error if no suitable disk takes it.
+// the position's error if no disk takes it.
 func (w *work) handOff(ctx context.Context, piece *wire.Piece, full error) (_ topology.Seat, written bool, _ error) {
 	i := int(piece.Index)
 	if w.handoffs == nil {
@@ -67,6 +155,9 @@ func (w *work) handOff(ctx context.Context, piece *wire.Piece, full error) (_ to
 	}
 	for ctx.Err() == nil {
 		n, found := w.handoffs.InsteadOfFull(i)
+		if !found {
+			n, found = w.handoffs.Anywhere(i)
+		}
 		if !found {
 			break
 		}
@@ -90,11 +181,15 @@ func (w *work) findHandoffs() {
 	}
 }
 
-// elsewhere returns the handoff disks on which a search has found a piece.
+// elsewhere returns the handoff disks on which a search has found a piece, or on which it is known to be.
 func (w *work) elsewhere(i int) []topology.Seat {
 	id := w.job.missed.Stripe
 	mapped := locate.Piece(w.m, id, i).Live
-	return slices.DeleteFunc(w.q.find.Piece(w.m, id, i).Live, func(at topology.Seat) bool { return slices.Contains(mapped, at) })
+	places := w.q.find.Piece(w.m, id, i).Live
+	if known, isKnown := w.knownHandoffDisk(i); isKnown && !slices.Contains(places, known) {
+		places = append(places, known)
+	}
+	return slices.DeleteFunc(places, func(at topology.Seat) bool { return slices.Contains(mapped, at) })
 }
 
 // lacksOthers reports whether a disk confirms that it has no piece of the stripe but piece i. The search may be

@@ -3,12 +3,16 @@ package repair
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"slices"
 	"testing"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/internal/memdisks"
+	"ashlar/daemon/locate"
+	"ashlar/daemon/stripe"
+	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
 
@@ -123,4 +127,115 @@ func TestAHandedOffPieceRestsUntilSomethingChanges(t *testing.T) {
 			s.wantPiece(c.piece)
 		})
 	}
+}
+
+func TestAnAcknowledgedPieceGoesToAnUnsuitableDiskRatherThanNowhere(t *testing.T) {
+	play(t, "", func(t *testing.T, s *scene) {
+		s.cfg.Refers = rows(true, nil)
+		s.Edit(func(m *topology.Map) {
+			for i, zone := range "aabbcca" {
+				m.Hosts[i].Zone = string(zone)
+			}
+		})
+		s.Store(s.x, 0, 1, 2, 3, 4)
+		s.fill(5)
+		s.try(5)
+		if got := s.q.Stats().Survives; !slices.Equal(s.Holders(s.x.Key(5)), []int{6}) || got.Disks != 2 || got.Zones != 0 {
+			t.Errorf("the piece is on %v, and the stripe survives %+v", s.Holders(s.x.Key(5)), got)
+		}
+	})
+}
+
+// withHandedOffStripe runs a test on a stripe whose pieces 3 to 5 are on disks 6 to 8. Report is that of its writer.
+func withHandedOffStripe(t *testing.T, name string, test func(t *testing.T, s *scene, report func(ashlar.StripeID))) {
+	playOn(t, name, 10, func(t *testing.T, s *scene) {
+		s.cfg.Refers = rows(true, nil)
+		s.Store(s.x, 0, 1, 2, 6, 7, 8)
+		s.fill(3, 4, 5)
+		var handedOff locate.HandedOff
+		for _, i := range []int{4, 5, 3} {
+			s.Edit(func(m *topology.Map) { m.Disks[i].NearlyFull = true })
+			handedOff = handedOff.With(i, s.Disks[i+3].ID)
+		}
+		s.open()
+		test(t, s, func(id ashlar.StripeID) {
+			for i := 3; i < 6; i++ {
+				miss := s.owned(i)
+				miss.Stripe, miss.HandedOff = id, handedOff
+				if !s.q.Take(miss) {
+					t.Fatalf("the queue is full: %+v", s.q.Stats())
+				}
+			}
+		})
+	})
+}
+
+func (s *scene) wantSurvives(when string, disks int) {
+	s.t.Helper()
+	if got := s.q.Stats().Survives; got == nil || got.Disks != disks {
+		s.t.Errorf("%s: it survives %+v, want %d disks", when, got, disks)
+	}
+}
+
+func TestAPieceOnAHandoffDiskCountsWhileItIsThere(t *testing.T) {
+	withHandedOffStripe(t, "reported by the writer", func(t *testing.T, s *scene, report func(ashlar.StripeID)) {
+		report(s.x.ID)
+		s.wantSurvives("at once", 2)
+		sleep(time.Hour)
+		s.wantSurvives("after an hour", 2)
+		s.fill(3, 4, 5, 6, 7, 8, 9)
+		s.SetState(topology.DiskFailed, 6)
+		s.wantSurvives("without a handoff disk", 1)
+		s.Disks[7].Damage(s.x.Key(4), memdisks.Read)
+		s.q.Add(s.missed(4))
+		sleep(2 * pauseMax)
+		s.q.Stats()
+		sleep(lookupMax)
+		s.wantSurvives("with damage on another", 0)
+	})
+	withHandedOffStripe(t, "reported as missing", func(t *testing.T, s *scene, _ func(ashlar.StripeID)) {
+		s.Intercept(func(ctx context.Context, call memdisks.Call) error { // no attempt gets far
+			if call.Op == memdisks.Read {
+				return ashlar.Sleep(ctx, time.Hour)
+			}
+			return nil
+		})
+		for _, miss := range []stripe.Missed{s.owned(3), s.owned(4), s.owned(5)} {
+			s.q.Add(miss)
+		}
+		s.wantSurvives("before the search", 1)
+		sleep(time.Second)
+		s.wantSurvives("after the search", 2)
+	})
+}
+
+func TestHandedOffPiecesDoNotFillTheQueue(t *testing.T) {
+	withHandedOffStripe(t, "", func(t *testing.T, s *scene, report func(ashlar.StripeID)) {
+		ids := make([]ashlar.StripeID, handedOffMax)
+		for n := range ids {
+			binary.BigEndian.PutUint32(ids[n][4:], uint32(n))
+			report(ids[n])
+		}
+		if got := s.q.Stats(); got.Queued > handedOffMax || got.Dropped > 0 {
+			t.Errorf("%d pieces are queued, and %d dropped", got.Queued, got.Dropped)
+		}
+		for _, id := range ids {
+			for i := range uint8(6) {
+				s.q.forget(wire.PieceID{Stripe: id, Index: i})
+			}
+		}
+		s.wantSurvives("without a sample", 2)
+		if got := s.q.Stats(); got.Queued > 0 || got.CheckEpoch != 0 {
+			t.Errorf("while nothing has changed: %+v", got)
+		}
+		s.SetState(topology.DiskFailed, 6)
+		s.wantSurvives("without a handoff disk", 1)
+		if got := s.q.Stats().CheckEpoch; got != s.Map().Epoch+1 {
+			t.Errorf("the data check is to begin with epoch %d", got)
+		}
+		sleep(2 * sampleKept)
+		if got := s.q.Stats().Survives; got != nil {
+			t.Errorf("the set still counts: %+v", got)
+		}
+	})
 }

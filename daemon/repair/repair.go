@@ -14,7 +14,8 @@
 // and only then forgets it. A piece whose disk is down waits. One that the disk before
 // still has, while its seat is being filled, is not missing: it will be brought, and is
 // made again only if it cannot be read there. One whose disk is full goes to a handoff disk (handoff.go).
-// One that is on a handoff disk stays queued until it is at its position, so that health does not count on it.
+// One that is on a handoff disk stays queued until it is at its position, so that health knows where it is
+// (samples.go).
 //
 // Slow, failing and read-only disks are the last sources. With fewer than k good pieces, the readable parts
 // of damaged ones are combined (salvage.go), and every disk of the cluster is asked for others.
@@ -176,6 +177,7 @@ type Queue struct {
 		unreadable map[ashlar.StripeID]string
 		risk       risk
 		waiting    waiting
+		handedOff  handedOffPieces
 		overflowed bool // Add has dropped a piece that checkEpoch does not cover yet
 		checkEpoch ashlar.Epoch
 	}
@@ -195,7 +197,8 @@ type job struct {
 	weight   weight
 	impasse  impasse
 	parking  parking
-	tooFew   bool // the last attempt that read the stripe could not rebuild it
+	set      diskSet // zero unless missing pieces are known to be on handoff disks
+	tooFew   bool    // the last attempt that read the stripe could not rebuild it
 }
 
 // Open opens or makes the queue in Dir and starts its worker.
@@ -233,6 +236,7 @@ func Open(cfg Config) (*Queue, error) {
 // openStore opens the store and reads all of it.
 func (q *Queue) openStore() error {
 	q.mu.waiting = waiting{}
+	q.mu.handedOff = handedOffPieces{stripes: map[diskSet]int{}, samples: map[diskSet]*sample{}}
 	q.mu.stripes, q.mu.unreadable, q.mu.pieces = map[ashlar.StripeID]*job{}, map[ashlar.StripeID]string{}, 0
 	opts := &pebble.Options{
 		FS: q.cfg.FS, MemTableSize: ashlar.MiB, CacheSize: ashlar.MiB, MaxOpenFiles: 32, Logger: quiet{},
@@ -298,6 +302,7 @@ func (q *Queue) noteLocked(m stripe.Missed) bool {
 	}
 	if j == nil {
 		j = &job{missed: m}
+		j.missed.HandedOff = ""
 		q.mu.stripes[m.Stripe] = j
 	}
 	j.missing[m.Index] = true
@@ -341,12 +346,23 @@ func (q *Queue) Take(m stripe.Missed) bool {
 func (q *Queue) Stalled() bool { return q.full.Why() != "" }
 
 func (q *Queue) takeLocked(m stripe.Missed) bool {
-	if !q.noteLocked(m) {
-		j := q.mu.stripes[m.Stripe]
-		return j != nil && int(m.Index) < len(j.missing) && j.missing[m.Index]
+	if q.noteLocked(m) {
+		q.storeLocked(m)
+		loop.Wake(q.wake)
 	}
-	q.storeLocked(m)
-	loop.Wake(q.wake)
+	j := q.mu.stripes[m.Stripe]
+	if j == nil || int(m.Index) >= len(j.missing) || !j.missing[m.Index] {
+		return false
+	}
+	switch disk, handedOff := m.HandedOff.Disk(int(m.Index)); {
+	case !handedOff:
+		j.parking = parking{} // the report may be of damage on the handoff disk
+	case j.failures == 0 && !q.mu.closed: // otherwise an attempt knows better
+		q.setHandedOffLocked(j, j.set.handedOff.With(int(m.Index), disk))
+		if j.set.handedOff == m.HandedOff {
+			q.leaveToSampleLocked(j)
+		}
+	}
 	return true
 }
 
@@ -361,11 +377,16 @@ func (q *Queue) storeLocked(m stripe.Missed) {
 func (q *Queue) forget(id wire.PieceID) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	q.forgetLocked(id)
+}
+
+func (q *Queue) forgetLocked(id wire.PieceID) {
 	if q.mu.closed { // a request may outlast Close
 		return
 	}
 	if j := q.mu.stripes[id.Stripe]; j != nil && j.missing[id.Index] {
 		j.missing[id.Index] = false
+		q.setHandedOffLocked(j, j.set.handedOff.Without(int(id.Index)))
 		q.mu.waiting.add(id.Stripe, id.Index, -1)
 		q.mu.pieces--
 		j.weight.epoch = 0

@@ -43,7 +43,7 @@ func (t *task) retry() int { return min(t.failures, 1) }
 func (j *job) margin(m *topology.Map) int {
 	margin := int(j.missed.Code.M)
 	for i := range j.missed.Code.Pieces() {
-		if j.missing[i] || !m.Seat(j.missed.Stripe, i).Live {
+		if _, handedOff := j.set.handedOff.Disk(i); j.missing[i] && !handedOff || !m.Seat(j.missed.Stripe, i).Live {
 			margin--
 		}
 	}

@@ -37,7 +37,9 @@ type scene struct {
 	log strings.Builder
 }
 
-func play(t *testing.T, name string, test func(*testing.T, *scene)) {
+func play(t *testing.T, name string, test func(*testing.T, *scene)) { playOn(t, name, disks, test) }
+
+func playOn(t *testing.T, name string, disks int, test func(*testing.T, *scene)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &scene{Cluster: memdisks.New(disks, []topology.DiskNum{0, 1, 2, 3, 4, 5}), t: t, pool: buffer.NewPool()}

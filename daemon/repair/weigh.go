@@ -4,7 +4,8 @@ package repair
 //
 // A stripe that is being deleted loses its pieces one by one and looks like one at risk. So
 // the queue reports that no further disk may fail only after the metadata has confirmed that
-// an object refers to such a stripe. One confirmed stripe is enough.
+// an object refers to such a stripe. One confirmed stripe is enough. Before that lookup, pieces
+// that full disks lack are searched for on handoff disks.
 
 import (
 	"context"
@@ -12,7 +13,9 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/internal/loop"
+	"ashlar/daemon/locate"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 )
 
 const (
@@ -42,7 +45,7 @@ type risk struct {
 
 // weighLocked returns what the worst queued stripe survives, nil if there is none.
 func (q *Queue) weighLocked() (worst *health.Survival) {
-	if len(q.mu.stripes) == 0 {
+	if len(q.mu.stripes)+len(q.mu.handedOff.samples) == 0 {
 		q.mu.risk = risk{}
 		return nil
 	}
@@ -50,10 +53,12 @@ func (q *Queue) weighLocked() (worst *health.Survival) {
 	if !m.Formed() {
 		return nil
 	}
+	worst = q.weighSamplesLocked(m)
 	type class struct {
-		group   ashlar.GroupID
-		code    ashlar.Code
-		missing [ashlar.PiecesMax]bool
+		group     ashlar.GroupID
+		code      ashlar.Code
+		missing   [ashlar.PiecesMax]bool
+		handedOff locate.HandedOff
 	}
 	known := map[class]health.Survival{}
 	now, some, due := time.Now(), false, false
@@ -61,9 +66,9 @@ func (q *Queue) weighLocked() (worst *health.Survival) {
 		w := &j.weight
 		if w.epoch != m.Epoch {
 			group, _ := m.Group(id)
-			c := class{group, j.missed.Code, j.missing}
+			c := class{group, j.missed.Code, j.missing, j.set.handedOff}
 			if _, ok := known[c]; !ok {
-				known[c] = health.Stripe(m, id, c.code, c.missing[:])
+				known[c] = survives(m, id, c.code, c.missing, c.handedOff)
 			}
 			w.epoch, w.survives = m.Epoch, known[c]
 		}
@@ -96,11 +101,24 @@ func (q *Queue) weighLocked() (worst *health.Survival) {
 	return worst
 }
 
+// survives counts a piece on a handoff disk while its position is online, because only then do attempts verify it.
+func survives(m *topology.Map, id ashlar.StripeID, code ashlar.Code, missing [ashlar.PiecesMax]bool, handedOff locate.HandedOff) health.Survival {
+	disks := map[int]topology.DiskNum{}
+	for i := range code.Pieces() {
+		if on, found := handedOff.Disk(i); found && m.Seat(id, i).Live {
+			if disk, n := m.DiskByID(on); disk != nil {
+				disks[i] = n
+			}
+		}
+	}
+	return health.Stripe(m, id, code, missing[:], disks)
+}
+
 // confirmRisks looks up stripes at risk in the metadata, until ctx ends.
 func (q *Queue) confirmRisks(ctx context.Context) {
 	for range loop.Receive(ctx, q.doubt) {
 		confirmed := false
-		for _, j := range q.risky() {
+		for j := range q.notHandedOff(ctx, q.risky()) {
 			if confirmed = q.confirm(ctx, j); confirmed {
 				break
 			}

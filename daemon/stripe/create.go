@@ -173,13 +173,19 @@ func (c *Coordinator) takeOver(ctx context.Context, op string, m *topology.Map, 
 			return ashlar.E(op, g.Key, ashlar.Stale, errRetired)
 		}
 	}
+	handedOff := map[uint32]locate.HandedOff{}
+	for _, p := range r.Pieces {
+		if p.State == wire.PieceHandedOff && p.Disk != (ashlar.DiskID{}) {
+			handedOff[p.Stripe] = handedOff[p.Stripe].With(int(p.Index), p.Disk)
+		}
+	}
 	var inFlight []Missed
 	for _, p := range r.Pieces {
 		s, owner, err := granted(op, g, p.Stripe, p.Index)
 		if err != nil {
 			return err
 		}
-		miss := Missed{PieceID: wire.PieceID{Stripe: s.ID, Index: p.Index}, Code: s.Code, StripeBytes: s.Bytes, Owner: owner, Written: p.Written}
+		miss := Missed{PieceID: wire.PieceID{Stripe: s.ID, Index: p.Index}, Code: s.Code, StripeBytes: s.Bytes, Owner: owner, Written: p.Written, HandedOff: handedOff[p.Stripe]}
 		if p.Written.Before(g.Began.Add(-skewMax)) || time.Until(p.Written) > skewMax {
 			miss.Written = time.Now() // repair drops an old stripe that has no row yet
 		}

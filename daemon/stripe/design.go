@@ -26,10 +26,11 @@ package stripe
 //   - A gateway retains a body of up to 17 MiB, within 64 MiB in all, and resends it to at most three
 //     coordinators. Each creates its own extent, so that cleaning up one attempt cannot touch the next. Other
 //     bodies get 503 if their coordinator fails.
-//   - Handoff disks are online disks without a piece of the stripe, on the hosts and in the zones with the
+//   - Handoff disks are online disks without a piece of the stripe, on the machines, drives and zones with the
 //     fewest. A drained disk that is safe to pull is never one.
 //   - The response of a full disk can come after the quorum. Waiting for every disk would let the slowest one set
-//     the latency, so the cluster map names those that are nearly full.
+//     the latency, so the cluster map names those that are nearly full. Others are awaited only briefly, and only
+//     if no spare could take their piece.
 //
 // # Zones
 //

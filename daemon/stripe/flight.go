@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -40,9 +41,11 @@ type flight struct {
 	noSpace atomic.Pointer[error]
 
 	quorum chan error // one value: nil once enough pieces are durable, or why they never will be
-	done   chan struct{}
-	ctx    context.Context
-	cancel context.CancelCauseFunc
+	// settled is closed after the quorum, once no piece is awaited any more.
+	settled chan struct{}
+	done    chan struct{}
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
 
 	// The rest belongs to the flight's goroutine.
 	m         *topology.Map
@@ -62,12 +65,14 @@ type flight struct {
 // pieceState is the progress of one piece.
 type pieceState struct {
 	on         topology.DiskNum // where it was sent last
+	storedOn   ashlar.DiskID    // zero unless a handoff disk has it because its position is full
 	sent       time.Time        // when
 	calls      int              // under way
 	late       bool             // StragglerTimeout has passed since k other pieces were stored
 	overdue    bool             // the write no longer waits to learn whether it finds space
 	full       bool             // the last disk that failed was full
 	rejected   bool             // its position is full, so it must be stored on a handoff disk
+	awaited    bool             // it was on its way at the quorum, and has no spare disk
 	stored     bool
 	atPosition bool // stored at its own position, not only on a handoff disk
 	held       bool // the flight still has its own reference to the buffer
@@ -94,7 +99,7 @@ func (c *Coordinator) launch(m *topology.Map, s ashlar.Stripe, owner ashlar.Owne
 	ctx, cancel := context.WithCancelCause(deadline)
 	f := &flight{
 		c: c, m: m, stripe: s, owner: owner, written: time.Now(), need: cmp.Or(u.need, u.req.Ack.Pieces(s.Code)), rec: u.rec, p: p,
-		quorum: make(chan error, 1), done: make(chan struct{}), ctx: ctx, cancel: cancel,
+		quorum: make(chan error, 1), settled: make(chan struct{}), done: make(chan struct{}), ctx: ctx, cancel: cancel,
 		states: make([]pieceState, len(p.bufs)), results: make(chan putResult, len(p.bufs)), noHandoff: u.req.NoHandoff, direct: u.direct,
 		journal: s.ID.IsJournal(),
 	}
@@ -130,7 +135,8 @@ func (f *flight) run() {
 		}
 		f.send(i, group.Disks[i], false, func(m *topology.Map) topology.Seat { return m.Seat(f.stripe.ID, i) })
 	}
-	var late <-chan time.Time
+	var late, impatient <-chan time.Time
+	settle := sync.OnceFunc(func() { close(f.settled) })
 	for {
 		f.handOff()
 		if f.direct != nil {
@@ -141,6 +147,11 @@ func (f *flight) run() {
 			if f.told && p.calls == 0 { // a call holds the bytes anyway, and may end with a full disk
 				f.free(i)
 			}
+		}
+		if f.told && f.count(awaited) == 0 {
+			settle()
+		} else if f.told && impatient == nil {
+			impatient = time.After(lingerFor(f))
 		}
 		if f.calls == 0 {
 			break
@@ -154,6 +165,8 @@ func (f *flight) run() {
 		case <-late:
 			late = nil
 			f.markLate()
+		case <-impatient:
+			f.stopAwaiting()
 		}
 	}
 	if f.grace != nil {
@@ -191,12 +204,18 @@ func (f *flight) record(l putResult) {
 			f.space[l.on] = !full
 		}
 	}
+	if full && !f.journal {
+		f.c.saidFull.Store(f.m.Disks[l.on].ID, time.Now())
+	}
 	if l.err != nil {
 		p.rejected = p.rejected || full && !l.handoff && !f.journal
 		f.failed(l.index, l.err)
 		return
 	}
 	p.stored, p.atPosition = true, p.atPosition || !l.handoff
+	if l.handoff && p.rejected {
+		p.storedOn = f.m.Disks[l.on].ID
+	}
 	f.free(l.index)
 }
 
@@ -220,6 +239,7 @@ func durable(p pieceState) bool    { return p.stored }
 func atPosition(p pieceState) bool { return p.atPosition }
 func expected(p pieceState) bool   { return p.stored || p.calls > 0 && !p.late }
 func coming(p pieceState) bool     { return p.stored || p.calls > 0 }
+func awaited(p pieceState) bool    { return p.awaited && !p.stored && p.calls > 0 }
 func lost(p pieceState) bool       { return !coming(p) && !p.full }
 func homeless(p pieceState) bool   { return !coming(p) && p.rejected }
 
@@ -246,6 +266,7 @@ func (f *flight) tell() {
 		f.quorum <- f.errNoSpace()
 	case f.count(durable) >= f.need && f.count(f.mayLackSpace) == 0:
 		f.quorum <- nil
+		f.awaitWithoutSpare()
 		f.grace = time.AfterFunc(f.c.cfg.StragglerTimeout, func() { f.cancel(errLate) })
 	case reachable < f.need:
 		// The causes are text only: that the flight was cancelled must not read as if the caller was.
@@ -267,6 +288,12 @@ func lossKind(notFull, allowed int) ashlar.Kind {
 
 // report passes to repair the pieces that are not at their positions.
 func (f *flight) report() {
+	var handedOff locate.HandedOff
+	for i, p := range f.states {
+		if p.storedOn != (ashlar.DiskID{}) && !p.atPosition {
+			handedOff = handedOff.With(i, p.storedOn)
+		}
+	}
 	for i, p := range f.states {
 		if p.atPosition {
 			continue
@@ -277,7 +304,7 @@ func (f *flight) report() {
 		}
 		tell(Missed{
 			PieceID: wire.PieceID{Stripe: f.stripe.ID, Index: uint8(i)}, Code: f.stripe.Code,
-			StripeBytes: f.stripe.Bytes, Owner: f.owner, Written: f.written,
+			StripeBytes: f.stripe.Bytes, Owner: f.owner, Written: f.written, HandedOff: handedOff,
 		})
 	}
 }

@@ -223,3 +223,70 @@ func TestADeleteSearchesOnlyIfANearlyFullPositionLacksItsPiece(t *testing.T) {
 		})
 	}
 }
+
+func TestAWriteWithoutASpareLearnsOfAFullDiskThatTheMapDoesNotName(t *testing.T) {
+	for name, c := range map[string]struct {
+		disks, size, full int
+		want              []int // nil for a rejection
+	}{
+		"no other disk":           {6, ashlar.MiB, 5, nil},
+		"only in the other zones": {8, ashlar.MiB, 5, nil},
+		"no zone for a copy":      {5, 1000, 2, nil},
+		"with a spare":            {9, ashlar.MiB, 5, []int{0, 1, 2, 3, 4, 8}},
+	} {
+		withFullDisks(t, name, c.disks, func(t *testing.T, k *cluster) {
+			k.disks[c.full].set(fault{full: true, gate: func() { time.Sleep(lingerMin / 2) }})
+			got, took, err := k.put(t, wire.AckFast, c.size)
+			if !slices.Equal(got, c.want) || ashlar.Is(err, ashlar.Full) != (c.want == nil) || c.want != nil && took > 0 {
+				t.Errorf("after %v: pieces are on %v: %v", took, got, err)
+			}
+		})
+	}
+}
+
+func TestAWriterRemembersADiskThatWasSlowToSayFull(t *testing.T) {
+	withFullDisks(t, "", 6, func(t *testing.T, k *cluster) {
+		k.disks[1].set(slowly(fault{full: true}))
+		_, _, _ = k.put(t, wire.AckQuorum, ashlar.MiB) // this one cannot tell it from a slow disk
+		if got, _, err := k.put(t, wire.AckQuorum, ashlar.MiB); !ashlar.Is(err, ashlar.Full) || len(got) > 0 {
+			t.Errorf("pieces are on %v: %v", got, err)
+		}
+	})
+}
+
+func TestASlowDiskWithoutASpareDelaysOneWriteByAMoment(t *testing.T) {
+	withFullDisks(t, "", 6, func(t *testing.T, k *cluster) {
+		k.disks[1].set(fault{hang: true})
+		for _, want := range []time.Duration{lingerMin, 0, 0} {
+			began := time.Now()
+			k.write(t, "k", make([]byte, ashlar.MiB))
+			if took := time.Since(began); took != want {
+				t.Errorf("a write took %v, want %v", took, want)
+			}
+		}
+	})
+}
+
+func TestRepairLearnsWhichDiskHasAPieceForAFullOne(t *testing.T) {
+	withWriter(t, 24, 64*ashlar.MiB, func(t *testing.T, k *cluster, g *writingGateway) {
+		k.nearlyFull(1)
+		k.disks[1].set(fault{full: true})
+		g.put(t, wire.AckQuorum, randomBytes(testStripe, 1))
+		if _, err := g.hosts[1].WriteStripes(t.Context(), wire.WriteRequest{Key: "k", Bytes: testStripe}, bytes.NewReader(make([]byte, testStripe))); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		if len(k.missed) != 2 {
+			t.Fatalf("reports: %+v", k.missed)
+		}
+		for _, miss := range k.missed {
+			id, _ := miss.HandedOff.Disk(1)
+			if disk, n := k.m.Load().DiskByID(id); disk == nil || k.disks[n].pieces[miss.PieceID] == nil {
+				t.Errorf("piece %v is reported on %v", miss.PieceID, id)
+			}
+		}
+	})
+}

@@ -5,12 +5,14 @@ package stripe
 // An outage ends by itself, or with a rebuild. So those pieces are handed off only as far as the quorum needs them,
 // and writes continue even without a zone. A disk stays full until somebody acts. So each piece that it rejects
 // must find a handoff disk, or the write fails. To learn that in time, a write waits for nearly full disks.
+// A disk may be full before the map says so. An upload therefore also waits a moment for those that have no spare.
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"ashlar"
@@ -103,13 +105,61 @@ func (f *flight) hasSpace(n topology.DiskNum) bool {
 	if space, known := f.space[n]; known {
 		return space
 	}
-	return !f.m.Disks[n].NearlyFull
+	return !f.c.nearlyFull(&f.m.Disks[n])
+}
+
+// saidFullFor is how long a disk that has rejected a piece counts as nearly full, whatever the map says.
+const saidFullFor = 10 * time.Minute
+
+// nearlyFull does not rely on the map alone, which lags behind, and stands still without a placement quorum.
+func (c *Coordinator) nearlyFull(d *topology.Disk) bool {
+	return d.NearlyFull || within(&c.saidFull, d.ID, saidFullFor)
+}
+
+// within reports whether the time that is kept for a disk is that recent.
+func within(times *sync.Map, disk ashlar.DiskID, d time.Duration) bool {
+	at, found := times.Load(disk)
+	return found && time.Since(at.(time.Time)) < d
+}
+
+// awaitWithoutSpare marks the pieces on their way that no other disk could take. It leaves out slow disks.
+func (f *flight) awaitWithoutSpare() {
+	if f.journal {
+		return
+	}
+	var spares *locate.Handoffs
+	for i := range f.states {
+		p := &f.states[i]
+		if p.stored || p.calls == 0 || p.late || within(&f.c.unawaited, f.m.Disks[p.on].ID, lingerPause) {
+			continue
+		}
+		if _, silent := f.c.overdue.Load(f.m.Disks[p.on].ID); silent {
+			continue
+		}
+		if spares == nil {
+			spares = locate.NewHandoffs(f.m, f.stripe.ID, f.stripe.Code)
+			for _, s := range f.strays {
+				spares.Holds(f.states[s.index].on, int(s.index))
+			}
+		}
+		p.awaited = !spares.ClaimSpare(i, f.hasSpace)
+	}
+}
+
+// stopAwaiting keeps a slow disk from setting the latency of further uploads.
+func (f *flight) stopAwaiting() {
+	for i, p := range f.states {
+		if awaited(p) {
+			f.c.unawaited.Store(f.m.Disks[p.on].ID, time.Now())
+		}
+		f.states[i].awaited = false
+	}
 }
 
 // mayLackSpace reports whether a piece is on its way that may yet turn out to have no disk with space. It no
 // longer counts once it is overdue, because a slow disk must not fail the write.
 func (f *flight) mayLackSpace(p pieceState) bool {
-	if f.journal || p.stored || p.calls == 0 || p.overdue || !p.rejected && !f.m.Disks[p.on].NearlyFull {
+	if f.journal || p.stored || p.calls == 0 || p.overdue || !p.rejected && !f.c.nearlyFull(&f.m.Disks[p.on]) {
 		return false
 	}
 	_, silent := f.c.overdue.Load(f.m.Disks[p.on].ID)
@@ -136,8 +186,13 @@ func (f *flight) errNoSpace() error {
 }
 
 // foundSpace rejects an upload of which a stripe has run out of space after its quorum.
-func (u *upload) foundSpace() error {
+func (u *upload) foundSpace(ctx context.Context) error {
 	for _, f := range u.flights {
+		select {
+		case <-f.settled:
+		case <-ctx.Done():
+			return ashlar.E("stripe: write", f.stripe.ID.String(), ashlar.Unavailable, context.Cause(ctx))
+		}
 		if err := f.noSpace.Load(); err != nil {
 			return *err
 		}
@@ -154,7 +209,8 @@ func (c *Coordinator) deleteFailed(s ashlar.Stripe, strays []stray, call *deleti
 }
 
 // deleteHandedOff deletes the pieces that are on handoff disks because their positions are full. It comes before
-// the positions, as in deleteUnder. What it misses is an orphan.
+// the positions, as in deleteUnder. Once a position has space, the mover brings its piece, and the
+// orphan search frees what this has missed.
 func (c *Coordinator) deleteHandedOff(ctx context.Context, s ashlar.Stripe, call *deletion) {
 	m := c.cfg.Maps()
 	if !m.Formed() || s.ID.IsJournal() || !c.fullPositionLacks(ctx, m, s, call) || !c.find.Search(ctx, s.ID, s.Code.Pieces()) {
@@ -181,7 +237,7 @@ func (c *Coordinator) fullPositionLacks(ctx context.Context, m *topology.Map, s 
 	_, group := m.Group(s.ID)
 	for i, n := range group.Disks[:min(len(group.Disks), s.Code.Pieces())] {
 		at := locate.Disk(m, n)
-		if !at.Live || !m.Disks[n].NearlyFull {
+		if !at.Live || !c.nearlyFull(&m.Disks[n]) {
 			continue
 		}
 		if _, silent := call.silent.Load(at.Host); silent {

@@ -64,13 +64,16 @@ const (
 	lingerPause = 10 * time.Second
 )
 
+// lingerFor is called at the quorum.
+func lingerFor(f *flight) time.Duration { return lingerMin + 2*time.Since(f.written) }
+
 // linger waits for the remaining pieces, unless a disk is slow. A write is acknowledged right after
 // its journal stripe, which survives m lost disks only once all have arrived.
 func (c *Coordinator) linger(ctx context.Context, f *flight) {
 	if late := c.journalLate.Load(); late != nil && time.Since(*late) < lingerPause {
 		return
 	}
-	timer := time.NewTimer(lingerMin + 2*time.Since(f.written))
+	timer := time.NewTimer(lingerFor(f))
 	defer timer.Stop()
 	select {
 	case <-f.done:

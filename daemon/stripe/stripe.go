@@ -95,6 +95,8 @@ type Missed struct {
 	Owner       ashlar.Owner
 	// Written is when the stripe was; zero if only a read knows of the piece.
 	Written time.Time
+	// HandedOff has the disks on which the reporter knows this piece or others of the stripe to be instead.
+	HandedOff locate.HandedOff
 }
 
 // Memory is the budget of the buffers. Several coordinators of one process may
@@ -187,6 +189,9 @@ type Coordinator struct {
 	journalLate atomic.Pointer[time.Time]
 	// overdue has the ids of the disks for which a write has waited in vain, until they respond again.
 	overdue sync.Map
+	// saidFull has the time at which a disk last rejected a piece, and unawaited that at which one was too late for
+	// an upload that had no spare for it. Both are by the disk's id.
+	saidFull, unawaited sync.Map
 
 	mu     sync.Mutex
 	closed bool

@@ -88,7 +88,7 @@ func (u *upload) run(ctx context.Context) (_ ashlar.Extent, err error) {
 		err = u.settle(ctx, 0)
 	}
 	if err == nil {
-		err = u.foundSpace()
+		err = u.foundSpace(ctx)
 	}
 	if err == nil {
 		err = u.stillPlaceable()

@@ -260,7 +260,7 @@ func (d *directUpload) stored(ctx context.Context, flights []*flight) error {
 			case p.atPosition:
 				continue
 			case p.stored:
-				piece.State = wire.PieceHandedOff
+				piece.State, piece.Disk = wire.PieceHandedOff, p.storedOn
 			case p.calls > 0:
 				piece.State = wire.PieceInFlight
 			}

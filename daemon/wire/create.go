@@ -78,7 +78,7 @@ type ReportedPiece struct {
 	Index   uint8
 	State   PieceState
 	Written time.Time
-	// Disk is the handoff disk, in the report of an aborted upload.
+	// Disk is the handoff disk. The report of a stored upload has it only if the position is full.
 	Disk ashlar.DiskID
 }
 

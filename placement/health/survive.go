@@ -234,10 +234,17 @@ func (s *spread) survives(left int) Survival {
 	return Survival{Disks: most(s.disks.sets, left), Hosts: most(s.hosts.sets, left), Zones: most(s.zones.sets, left)}
 }
 
-// Stripe tells what a stripe survives that lacks pieces. Missing is by piece.
-func Stripe(m *topology.Map, id ashlar.StripeID, code ashlar.Code, missing []bool) Survival {
+// Stripe tells what a stripe survives that lacks pieces. Missing is by piece, and handedOff has the disks of those
+// that are missing only at their positions.
+func Stripe(m *topology.Map, id ashlar.StripeID, code ashlar.Code, missing []bool, handedOff map[int]topology.DiskNum) Survival {
 	_, g := m.Group(id)
 	s := spreadOf(m, g, g.Disks[:min(code.Pieces(), len(g.Disks))], missing)
+	for _, i := range slices.Sorted(maps.Keys(handedOff)) {
+		if n := handedOff[i]; m.Live(n) && holds(m, n) {
+			s.live++
+			s.on(m, n, i)
+		}
+	}
 	return s.survives(s.left(code))
 }
 

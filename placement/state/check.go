@@ -55,7 +55,7 @@ type check struct {
 	// lostFrom is the epoch with which the check for Map.LostShard has to begin; 0 until that is requested.
 	lostFrom ashlar.Epoch
 	// bound is the lowest failure tolerance among the stripes that hosts had queued for repair when
-	// they went silent. It applies until a check has queued those pieces elsewhere.
+	// they went silent or dropped some. It applies until a check has queued those pieces elsewhere.
 	bound   *health.Survival
 	awaited []health.Filled
 	held    time.Time // since when awaited positions wait for the rest of a rebuild
@@ -187,6 +187,9 @@ func (s *Machine) hearCheck(mem *heard, hb Heartbeat) *health.CheckRequest {
 		s.needCheck() // only a check counts them exactly
 	}
 	s.hearOverflow(hb.RepairCheckEpoch)
+	if c.last != nil && c.last.Epoch < hb.RepairCheckEpoch && hb.RepairCheckEpoch <= c.overflow {
+		c.bound = worst(c.bound, hb.RepairSurvives) // the stripes that the host has dropped are like those that it kept
+	}
 	if hb.Check == nil {
 		return nil
 	}

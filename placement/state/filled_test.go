@@ -64,7 +64,7 @@ func TestPiecesOfADeadTargetCountAsMissing(t *testing.T) {
 	c.fail(int(id[0])-1, int(id[1]), true)
 	c.pass(14 * time.Second)
 	stripe := ashlar.StripeID{byte(g << 3)}
-	survives := func() int { return health.Stripe(c.m(), stripe, c.cfg.Settings.Large, nil).Disks }
+	survives := func() int { return health.Stripe(c.m(), stripe, c.cfg.Settings.Large, nil, nil).Disks }
 	if !c.m().Live(c.m().Groups[g].Disks[position]) || survives() != 1 {
 		t.Errorf("with a new target, the group is said to survive %d disks", survives())
 	}

@@ -25,3 +25,13 @@ func TestTheMapNamesNearlyFullDisks(t *testing.T) {
 		}
 	}
 }
+
+func TestTheMapNamesTheDrivesOfADisk(t *testing.T) {
+	c := newServers(t, 3, 2)
+	d := &c.beats[0].Disks[0]
+	d.Drive.Below = "sda"
+	c.pass(time.Second)
+	if known, _ := c.m().DiskByID(d.ID); known.Drives != "sda" {
+		t.Errorf("it is on %q", known.Drives)
+	}
+}

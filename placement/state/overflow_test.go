@@ -42,3 +42,28 @@ func TestAnOverflowOfARepairQueueNeedsOneDataCheck(t *testing.T) {
 	c.pass(time.Second)
 	wantPending("under a leader that hears of the overflow before the check", false)
 }
+
+func TestWhatAHostHasDroppedCountsUntilTheDataCheck(t *testing.T) {
+	c := newCrew(t)
+	for i := range c.beats {
+		c.beats[i].Check = &health.Check{}
+	}
+	survives := func() *health.Survival {
+		c.pass(time.Second)
+		var f health.Facts
+		c.s.repairFacts(&f)
+		return f.RepairSurvives
+	}
+	c.beats[0].Check = &health.Check{Leads: true, Epoch: c.m().Epoch}
+	survives()
+	c.beats[1].RepairCheckEpoch, c.beats[1].RepairSurvives = c.m().Epoch+1, &health.Survival{Disks: 1}
+	survives()
+	c.beats[1].RepairSurvives = nil
+	if got := survives(); got == nil || got.Disks != 1 {
+		t.Errorf("before the check: %+v", got)
+	}
+	c.beats[0].Check = &health.Check{Leads: true, Epoch: c.m().Epoch}
+	if got := survives(); got != nil {
+		t.Errorf("after the check: %+v", got)
+	}
+}

@@ -21,13 +21,15 @@ const (
 	fullLag = 10 * time.Second
 )
 
-// handoffDomains are those of the layout. Like it, a handoff ignores which of them share a drive or a machine.
+// handoffDomains are what fails together.
 var handoffDomains = []struct {
 	name string
 	of   func(*disk) string
 }{
 	{"disks", func(d *disk) string { return string(d.id[:]) }},
 	{"hosts", func(d *disk) string { return d.host.name }},
+	{"drives", (*disk).physicalDrive},
+	{"machines", func(d *disk) string { return d.host.machine }},
 	{"zones", func(d *disk) string { return d.host.zone }},
 }
 

@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/placement/health"
 	"ashlar/placement/state"
 	"ashlar/placement/topology"
+	"ashlar/segment"
 )
 
 // withTwoMedia runs a test on three hosts that each have two SSDs for otherClass, and two hard disks for STANDARD.
@@ -68,6 +70,9 @@ func TestAFullClassKeepsItsRedundancy(t *testing.T) {
 			t.Errorf("while the hard disks have space: %v", requests)
 		}
 		j.wantAllPieces("with full SSDs")
+		if st, err := j.operator.Status(j.ctx); err != nil || st.Verdict == health.AtRisk || st.PiecesSurviveDisks != 2 {
+			t.Errorf("with whole stripes, the status is %s and survives %d disks: %v", st.Verdict, st.PiecesSurviveDisks, err)
+		}
 
 		j.fillDisks(hdds[0])
 		j.writeToFullDisks(j.fork(), 12)
@@ -96,5 +101,37 @@ func TestPiecesThatAFullDiskHasMissedAreHandedOff(t *testing.T) {
 		j.hurry(time.Minute)
 		j.pass(time.Minute)
 		j.wantAllPieces("a minute after the disk's return")
+	})
+}
+
+// The pieces stay on their handoff disks until the delete, which no longer looks for them there.
+func TestHandedOffPiecesAreFreedAfterTheirDisksGotSpace(t *testing.T) {
+	withTwoMedia(t, func(j *journalRun, ssds, _ []*disk) {
+		j.fillDisks(ssds...)
+		j.writeToFullDisks(j.fork(), 12)
+		j.change(func() {
+			j.reject = func(r *segment.Record) error {
+				if isCopy(r.Written) && !r.Stripe.IsJournal() {
+					return errStalled
+				}
+				return nil
+			}
+			for _, d := range ssds {
+				d.filled--
+			}
+		})
+		j.pass(reportLag)
+		for _, o := range j.model.objects {
+			if err := j.delete(o); err != nil {
+				t.Errorf("DELETE %v: %v", o, err)
+			}
+		}
+		j.nap(napMax) // beyond trash-grace
+		j.pass(afterNap)
+		if j.result.Counts.Requests[pathHandedOff] == 0 || j.garbage() == "" {
+			t.Error("the delete has missed no piece")
+		}
+		j.change(func() { j.reject = nil })
+		j.awaitCleanDisks()
 	})
 }
