@@ -170,10 +170,12 @@ func TestARestoreEndsOnlyARevokedSecret(t *testing.T) {
 		since      func(steps)
 		works      bool
 		needsKeys  bool
+		rotated    bool // before the backup
 		thenSecret string
 	}{
 		"a policy by version 6":        {since: func(s steps) { by6(s, first) }, works: true},
 		"a policy by version 6 and 7":  {since: func(s steps) { by6(s, first); by7(s, first) }, works: true},
+		"the same, after a rotation":   {since: func(s steps) { by6(s, first); by7(s, first) }, works: true, rotated: true},
 		"a secret by version 6":        {since: func(s steps) { by6(s, second) }, thenSecret: second},
 		"a secret by 6, a policy by 7": {since: func(s steps) { by6(s, second); by7(s, second) }, thenSecret: second},
 		"a policy by 6, a secret by 7": {since: func(s steps) { by6(s, first); by7(s, second) }, thenSecret: second},
@@ -207,6 +209,9 @@ func TestARestoreEndsOnlyARevokedSecret(t *testing.T) {
 				w.user(t, "ann")
 				w.user(t, "bob")
 				empty := w.allRows(t)
+				if c.rotated {
+					must(t, w.provide(t, "earlier secret", time.Time{}))
+				}
 				must(t, w.provide(t, first, time.Time{}))
 				backup := w.allRows(t)
 				c.since(steps{w, t, empty})
