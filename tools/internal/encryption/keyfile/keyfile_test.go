@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -101,5 +102,19 @@ func TestKeyThatSealsTheFileStays(t *testing.T) {
 	defer secrets.Use(secrets.Keys{})
 	if _, after, err := removeFirst(t, false); err == nil || !strings.Contains(err.Error(), "ASHLAR_KEYRING_FILE") || len(after.Keys()) != 2 {
 		t.Errorf("%v, %v", after.Keys(), err)
+	}
+}
+
+func TestTheGatewayReachesARestoredDirectory(t *testing.T) {
+	top := filepath.Join(t.TempDir(), "lost")
+	defer syscall.Umask(syscall.Umask(0o077))
+	text, _ := keyring.Append(nil, keyring.KindS3, "first")
+	if added, err := Restore(top+"/keys/keyring", text); err != nil || len(added) != 1 {
+		t.Fatal(added, err)
+	}
+	for _, dir := range []string{top, top + "/keys"} {
+		if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o755 {
+			t.Errorf("%s: %v, %v", dir, info, err)
+		}
 	}
 }

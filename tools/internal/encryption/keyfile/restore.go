@@ -17,7 +17,7 @@ import (
 // keeps its other keys, in places where they become neither the current nor the default one.
 func Restore(path string, saved []byte) (added []string, err error) {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil { // it may be lost too; the file has its own mode
+		if err := makeDirs(filepath.Dir(path)); err != nil { // it may be lost too
 			return nil, err
 		}
 		if err := Create(path, nil); err != nil {
@@ -29,6 +29,20 @@ func Restore(path string, saved []byte) (added []string, err error) {
 		return merged, err
 	})
 	return added, err
+}
+
+// makeDirs ignores root's umask, because the gateway is another user. The file has its own mode.
+func makeDirs(dir string) error {
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {
+		return err
+	}
+	if err := makeDirs(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return err
+	}
+	return os.Chmod(dir, 0o755)
 }
 
 func merge(text, saved []byte) (merged []byte, added []string, err error) {
