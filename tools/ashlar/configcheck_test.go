@@ -46,3 +46,14 @@ func TestConfigCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestConfigCheckReadsMinIOsFlags(t *testing.T) {
+	for flag, says := range map[string]string{"--interface=eth0": "--interface is not supported", "--certs-dir=" + t.TempDir(): "has no public.crt"} {
+		cmd := configCheckCommand(t.TempDir())
+		cmd.SetArgs([]string{"--", "server", t.TempDir(), flag})
+		cmd.SilenceErrors, cmd.SilenceUsage = true, true
+		if err := cmd.ExecuteContext(t.Context()); exitCode(err) != exit.Usage || !strings.Contains(err.Error(), says) {
+			t.Errorf("%s: %v", flag, err)
+		}
+	}
+}

@@ -79,20 +79,25 @@ func thisContainer(cmd *cobra.Command) *container.Container {
 	}}
 }
 
-// checkContainer is the part of `ashlar config check` for the variables of a container.
-func checkContainer(cmd *cobra.Command) error {
-	if !container.Inside() {
-		return nil
+// checkContainer is the part of `ashlar config check` for the variables of a container, and MinIO's command.
+func checkContainer(cmd *cobra.Command, minioArgs []string) (container.Findings, error) {
+	if !container.Inside() && len(minioArgs) == 0 {
+		return container.Findings{}, nil
 	}
 	c := thisContainer(cmd)
-	if inImageForMinIO() {
+	if len(minioArgs) > 0 {
+		c.MinIOArgs = minioArgs
+	} else if inImageForMinIO() {
 		c.MinIOArgs = []string{"server"}
 	}
-	warnings, err := c.Check()
-	for _, warning := range warnings {
+	found, err := c.Check()
+	if found.OfVersion6 && len(minioArgs) == 0 && inImageForMinIO() {
+		found.Warnings = append(found.Warnings, "MinIO's flags were not checked: append -- and the container's command")
+	}
+	for _, warning := range found.Warnings {
 		fmt.Fprintln(cmd.OutOrStdout(), "the container's variables: warning:", warning)
 	}
-	return err
+	return found, err
 }
 
 // healthTimeout is below that of the image's health check.
