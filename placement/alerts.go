@@ -74,6 +74,8 @@ func (q alertQuorum) Store(ctx context.Context, value []byte, revision int64) er
 	return nil
 }
 
+func (q alertQuorum) Level() topology.Level { return q.Map().FeatureLevel() }
+
 func (q alertQuorum) Copy() string {
 	if m := q.Map(); m != nil {
 		return m.Alerts

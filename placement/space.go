@@ -29,6 +29,7 @@ const (
 // tend keeps the member's store small and its entry in the quorum up to date, until the member stops.
 func (m *Member) tend() {
 	var preallocated int64
+	var erasure secretErasure
 	for m.ctx.Err() == nil {
 		preallocated = m.preallocateStore(preallocated)
 		if err := m.readOwnRoster(m.ctx); err != nil && m.ctx.Err() == nil {
@@ -39,6 +40,9 @@ func (m *Member) tend() {
 		}
 		if err := m.reclaimSpace(); err != nil && m.ctx.Err() == nil {
 			m.log.Warn("no space could be freed in the member's store", "error", err)
+		}
+		if err := m.eraseAlertSecrets(&erasure); err != nil && m.ctx.Err() == nil {
+			m.log.Warn("the member's store may still have the unencrypted secrets of alerts", "error", err)
 		}
 		ashlar.Sleep(m.ctx, ashlar.PollPause(m.ctx, tendEvery))
 	}

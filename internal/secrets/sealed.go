@@ -195,11 +195,8 @@ func ReadFile(path string) ([]byte, error) {
 // Seal returns the bytes to write to a file that has secret content. The server uses its current key. A
 // command keeps the key of the file that it replaces, and what it writes outside Keys.Dir stays readable.
 func Seal(path string, content []byte) ([]byte, error) {
-	if keys := own.Load(); keys != nil {
-		if keys.Current == nil {
-			return content, nil
-		}
-		return keys.Current.seal(content), nil
+	if own.Load() != nil {
+		return SealValue(content), nil
 	}
 	old, _ := os.ReadFile(path) // the write reports any fault
 	if !IsSealed(old) {
@@ -213,6 +210,14 @@ func Seal(path string, content []byte) ([]byte, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return k.seal(content), nil
+}
+
+// SealValue is Seal for what a service stores. Without a current key, it returns the content.
+func SealValue(content []byte) []byte {
+	if keys := own.Load(); keys != nil && keys.Current != nil {
+		return keys.Current.seal(content)
+	}
+	return content
 }
 
 func sameFile(a, b string) bool {

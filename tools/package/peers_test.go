@@ -252,6 +252,27 @@ func (p *peers) form() {
 	p.t.Log(p.running[0].log())
 }
 
+// Each member opens what another has sealed, also while the supplied key changes.
+func TestPeersSealAlerts(t *testing.T) {
+	const token = "a-token-of-a-target"
+	p := newPeers(t)
+	p.form()
+	p.succeeds(0, "alert set --ping http://127.0.0.1:7300/live?"+token)
+	ring, err := p.running[0].runc("exec", p.running[0].id, "ashlar", "keyring", "export").Output()
+	check(t, err)
+	check(t, os.WriteFile(p.bundle+"/rootfs/etc/keyring", fmt.Appendf(ring, "sse-s3 second %s=\n", strings.Repeat("A", 43)), 0o644))
+	for i := range p.stores {
+		p.signal(syscall.SIGTERM, i)
+		p.run(i, "ASHLAR_KEYRING_FILE=/etc/keyring")
+		p.ready(i)
+	}
+	p.succeeds(0, "alert test --all-members")
+	p.signal(syscall.SIGTERM, 0, 1, 2)
+	for _, s := range p.stores {
+		hasNoSecrets(t, s.volume, token)
+	}
+}
+
 func TestPeersReturnToArchives(t *testing.T) {
 	p, archives := newPeers(t), t.TempDir()
 	restartAfterTar := func(mode string) {

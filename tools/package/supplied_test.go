@@ -9,6 +9,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
+
+	"ashlar/s3gw"
 )
 
 // hasNoSecrets searches a volume for the root password, keyrings and private keys.
@@ -33,9 +36,14 @@ func withSuppliedKey(t *testing.T, s store) {
 	put(t, c.s3("ADMIN", rootSecret))
 	c.stop()
 
-	s = s.with("ASHLAR_CLUSTER_SECRET=" + first)
 	checking := s
 	checking.command = []string{ashlar, "config", "check"}
+	check(t, os.WriteFile(s.volume+"/config/root.secret", []byte(rootSecret), 0o644)) // as version 6 did
+	checking.run(t).exits(0, "upgrade step: Presigned URLs")
+	check(t, os.Remove(s.volume+"/config/root.secret"))
+
+	s = s.with("ASHLAR_CLUSTER_SECRET=" + first)
+	checking.env = s.env
 	checking.run(t).exits(0, "the next start seals the keyring with ASHLAR_CLUSTER_SECRET")
 	checking.with("ASHLAR_ALERT_WEBHOOK_URL=x").run(t).exits(2, "no such variable")
 	c = s.run(t).healthy()
@@ -83,4 +91,45 @@ func withSuppliedKey(t *testing.T, s store) {
 	get(t, c.s3("ADMIN", rootSecret))
 	c.stop()
 	hasNoSecrets(t, s.volume, words[2])
+}
+
+// withSecretsOfTargets searches the volumes of a new store, and of one that gets its key later.
+func withSecretsOfTargets(t *testing.T, s store) {
+	const ashlar, token = "/usr/bin/ashlar", "a-token-of-a-target"
+	const gateway, key = "http://127.0.0.1:9000", "ASHLAR_CLUSTER_SECRET=11111111111111111111111111111111"
+	alerts := []string{"ASHLAR_ALERT_PING=" + gateway + s3gw.ReadyPath + "?" + token, "ASHLAR_ALERT_MAIL_TO=ops@example.org", "ASHLAR_ALERT_MAIL_SERVER=127.0.0.1",
+		"ASHLAR_ALERT_MAIL_USER=ops", "ASHLAR_ALERT_MAIL_PASSWORD=" + token, "ASHLAR_ALERT_WEBHOOK=" + gateway + "/" + token}
+	s = s.with("ASHLAR_GATEWAY_CONFIG=[[notify]]\nname = 'hook'\nkind = 'webhook'\naddress = '" + gateway + "/" + token + "'")
+	awaitAlerts := func(c *container) *container {
+		eventually(t, "alerts are on", func() bool {
+			out, _ := c.exec(ashlar, "alert", "status") // the text tells
+			return strings.Contains(out, "ping of")
+		})
+		_, _ = c.exec(ashlar, "alert", "test") // nothing accepts the mail, and the error is stored
+		return c.passes(ashlar, "backup", "create", "/data/state/"+c.id+".bak")
+	}
+	awaitAlerts(s.with(alerts...).with(key).run(t).healthy()).stop()
+	hasNoSecrets(t, s.volume, token)
+
+	s.volume = newVolume(t)
+	s = s.with(alerts...)
+	awaitAlerts(s.run(t).healthy()).stop()
+	isStored := func() bool { return exec.Command("grep", "-rqaF", token, s.volume).Run() == nil }
+	if !isStored() {
+		t.Fatal("the search finds nothing")
+	}
+	c := awaitAlerts(s.with(key).run(t).healthy())
+	eventually(t, "the earlier secrets are erased", func() bool { return !isStored() })
+	c.stop()
+	hasNoSecrets(t, s.volume, token)
+	awaitAlerts(s.with(key).run(t).healthy()).stop()
+}
+
+func eventually(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	for began := time.Now(); !holds(); time.Sleep(2 * time.Second) {
+		if time.Since(began) > waitMax {
+			t.Fatal("it does not happen that " + what)
+		}
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"ashlar"
 	"ashlar/placement/alert"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 )
 
 const (
@@ -27,6 +28,8 @@ const (
 // Quorum is what an Alerter needs of its member.
 type Quorum interface {
 	Leads() bool
+	// Level is the cluster's feature level.
+	Level() topology.Level
 	// View may return a status that is up to ageMax old.
 	View(ctx context.Context, ageMax time.Duration) View
 	// Load returns the member's replica of the stored value, or nil. Store replaces the value of that revision.

@@ -31,6 +31,7 @@ type cluster struct {
 	leader      int // -1: none
 	stored      []byte
 	inMap       string
+	level       topology.Level
 	revision    int64
 	codes       []health.Code
 	gateways    []health.Gateway
@@ -53,7 +54,7 @@ type member struct {
 // play starts the members, with an ntfy topic at the host "a".
 func play(t *testing.T, members int, test func(*cluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &cluster{t: t, hosts: 3, received: map[string][]string{}}
+		c := &cluster{t: t, hosts: 3, level: topology.Level7, received: map[string][]string{}}
 		for i := range members {
 			c.members = append(c.members, &member{cluster: c, number: i, dir: t.TempDir()})
 		}
@@ -71,6 +72,11 @@ func (c *cluster) locked(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f()
+}
+
+func (c *cluster) Level() (level topology.Level) {
+	c.locked(func() { level = c.level })
+	return level
 }
 
 func (c *cluster) Copy() (settings string) {

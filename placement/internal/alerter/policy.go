@@ -6,13 +6,14 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"sync"
 	"time"
 
 	"ashlar"
+	"ashlar/internal/secrets"
 	"ashlar/placement/alert"
+	"ashlar/placement/topology"
 )
 
 const op = "placement: alerts"
@@ -35,6 +36,23 @@ func encode(v any) []byte {
 	return text
 }
 
+// decode fails for a value that a container has sealed with a key which this member lacks. Its own copy then counts.
+func decode(stored []byte, into any) error {
+	text, err := secrets.Open(stored)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, into)
+}
+
+// forQuorum seals a policy, except while members of version 6 may read it. A new cluster begins at a lower level.
+func (a *Alerter) forQuorum(text []byte) []byte {
+	if a.quorum.Level() == topology.Level6 {
+		return text
+	}
+	return secrets.SealValue(text)
+}
+
 func (a *Alerter) policy() policy {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -53,8 +71,8 @@ type Writer interface {
 	Store(ctx context.Context, value []byte, revision int64) error
 }
 
-// change writes to the quorum only if edit changes something, or if a leader finds no policy there.
-// Edit may be nil.
+// change writes to the quorum only if edit changes something, or if a leader finds no policy there that has
+// the current key. Edit may be nil.
 func (a *Alerter) change(ctx context.Context, to Writer, edit func(*policy) error) error {
 	a.changing.Lock()
 	defer a.changing.Unlock()
@@ -63,21 +81,22 @@ func (a *Alerter) change(ctx context.Context, to Writer, edit func(*policy) erro
 		return err
 	}
 	var p policy
-	lost := json.Unmarshal(stored, &p) != nil
+	lost := decode(stored, &p) != nil
 	if lost {
 		p = a.policy()
 		p.Mutes = slices.Clone(p.Mutes)
 	}
 	// The copy in the map is the last resort. If that has no settings either, only an operator ends their loss.
-	gone := lost && p.empty() && a.quorum.Copy() != "" && json.Unmarshal([]byte(a.quorum.Copy()), &p.Settings) != nil
+	gone := lost && p.empty() && a.quorum.Copy() != "" && decode([]byte(a.quorum.Copy()), &p.Settings) != nil
 	before := encode(p)
 	if edit != nil {
 		if err := edit(&p); err != nil {
 			return err
 		}
 	}
-	if after := encode(p); !bytes.Equal(before, after) || lost && !p.empty() && a.quorum.Leads() || gone && edit != nil {
-		if err := to.Store(ctx, after, revision); err != nil {
+	outdated := lost || !secrets.IsCurrent(stored) && a.quorum.Level() >= topology.Level7
+	if after := encode(p); !bytes.Equal(before, after) || outdated && !p.empty() && a.quorum.Leads() || gone && edit != nil {
+		if err := to.Store(ctx, a.forQuorum(after), revision); err != nil {
 			return err
 		}
 		lost, gone = false, false
@@ -91,11 +110,14 @@ func (a *Alerter) change(ctx context.Context, to Writer, edit func(*policy) erro
 
 // copySettings is repeated in every round, so a failure is only logged.
 func (a *Alerter) copySettings(ctx context.Context, settings alert.Settings) {
-	text := ""
+	var stored []byte
 	if len(settings) > 0 {
-		text = string(encode(settings))
+		stored = []byte(a.quorum.Copy()) // sealing again would give other bytes, and so a new map
+		if text, _ := secrets.Open(stored); !bytes.Equal(text, encode(settings)) || !secrets.IsCurrent(stored) {
+			stored = secrets.SealValue(encode(settings))
+		}
 	}
-	if err := a.quorum.SetCopy(ctx, text); err != nil {
+	if err := a.quorum.SetCopy(ctx, string(stored)); err != nil {
 		a.cfg.Log.Debug("the cluster map lacks the newest settings of alerts", "error", err)
 	}
 }
@@ -136,7 +158,7 @@ func (a *Alerter) Set(ctx context.Context, to Writer, changes alert.Settings, re
 	})
 }
 
-// file is JSON in the member's directory. Alerts continue without it, because they must report a full volume.
+// file is JSON in the member's directory, which a container seals. Alerts continue without it, because they must report a full volume.
 type file struct {
 	mu      sync.Mutex
 	path    string
@@ -146,7 +168,7 @@ type file struct {
 
 // load leaves into as it is if the file is missing or damaged: the quorum and the other members have the same.
 func (f *file) load(path string, into any) {
-	if text, err := os.ReadFile(path); err == nil {
+	if text, err := secrets.ReadFile(path); err == nil {
 		_ = json.Unmarshal(text, into)
 	}
 	f.path, f.written = path, encode(into)
@@ -160,7 +182,7 @@ func (f *file) save(log *slog.Logger, content func() []byte) {
 	if bytes.Equal(text, f.written) {
 		return
 	}
-	err := ashlar.WriteFile(f.path, text, 0o600)
+	err := ashlar.WriteFile(f.path, secrets.SealValue(text), 0o600)
 	if err == nil {
 		f.written = text
 	} else if !f.failed {

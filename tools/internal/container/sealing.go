@@ -47,11 +47,18 @@ func (c *container) keyringFiles() (all []string) {
 	return all
 }
 
-// privateKeyFiles includes those that a recovery has set aside.
-func (c *container) privateKeyFiles() (all []string) {
+func (c *container) privateKeyFiles() []string {
+	return c.filesNamed(wire.KeyFile, wire.AuthorityKeyFile)
+}
+
+// alertFiles are the members' own copies of the settings of alerts. The leader seals the quorum's.
+func (c *container) alertFiles() []string { return c.filesNamed("alerts.json", "alerts-sent.json") }
+
+// filesNamed includes those that a recovery has set aside.
+func (c *container) filesNamed(names ...string) (all []string) {
 	for _, top := range []string{c.ConfigPath(setup.OperatorDir), c.StateDir} {
 		_ = filepath.WalkDir(top+"/", func(path string, entry fs.DirEntry, err error) error { // it skips lost+found
-			if err == nil && (entry.Name() == wire.KeyFile || entry.Name() == wire.AuthorityKeyFile) {
+			if err == nil && slices.Contains(names, entry.Name()) {
 				all = append(all, filepath.Clean(path))
 			}
 			return nil
@@ -85,6 +92,11 @@ func (c *container) sealVolume(ctx context.Context) error {
 	for _, file := range c.keyringFiles() {
 		err := reseal(file)
 		if err != nil && !lacksKey(err) && within(file, c.ConfigDir) { // the status reports a copy on a failed drive
+			return err
+		}
+	}
+	for _, file := range c.alertFiles() {
+		if err := reseal(file); err != nil && !lacksKey(err) && !errors.Is(err, secrets.ErrDamaged) { // the member replaces those
 			return err
 		}
 	}
@@ -134,7 +146,7 @@ func (c *container) replaceCA(ctx context.Context) error {
 // eraseStoredSecrets removes the copies of variables that version 6 wrote, and what interrupted writes have left.
 func (c *container) eraseStoredSecrets() error {
 	patterns := []string{c.ConfigPath(setup.SecretFile), c.ConfigPath(setup.SecretFile + ".before-*"), c.ConfigPath("notify-*.secret"), c.ConfigPath("minio-openid.secret"), c.ConfigPath(".new-*")}
-	for _, file := range slices.Concat(c.keyringCopyPaths(), c.privateKeyFiles()) {
+	for _, file := range slices.Concat(c.keyringCopyPaths(), c.privateKeyFiles(), c.alertFiles()) {
 		patterns = append(patterns, filepath.Join(filepath.Dir(file), ".new-"+filepath.Base(file)+"*"))
 	}
 	for _, pattern := range patterns {

@@ -272,3 +272,42 @@ func TestTokenInTheAddressOfAWebhookIsSealed(t *testing.T) {
 	}
 	v.checkSealed(t)
 }
+
+func TestAlertsFollowTheKey(t *testing.T) {
+	v, _ := asOfVersion6(t, "")
+	const settings = `{"settings":{"mail-password":"` + testPassword + `"}}`
+	dir := string(v) + "/state/placement/"
+	for name, text := range map[string]string{"alerts.json": settings, ".new-alerts.json-1": settings, "alerts-sent.json": "-----BEGIN ASHLAR SEALED FILE"} {
+		check(t, os.WriteFile(dir+name, []byte(text), 0o600))
+	}
+	v.run(t, kmsVariable+"="+kmsValue("a"))
+	v.checkSealed(t)
+	v.run(t, previousVariable+"="+kmsValue("a"))
+	if text, err := os.ReadFile(dir + "alerts.json"); string(text) != settings {
+		t.Errorf("without a key: %q, %v", text, err)
+	}
+}
+
+func TestCheckAgreesWithTheStart(t *testing.T) {
+	v, ring := asOfVersion6(t, "")
+	checked := func(variables ...string) (warnings []string, err error) {
+		check(t, secrets.Use(secrets.Keys{}))
+		o := &Container{MinIOArgs: []string{"server", string(v)}, Environ: append(variables, "MINIO_ROOT_USER=admin", "MINIO_ROOT_PASSWORD="+testPassword)}
+		found, err := o.Check()
+		if !found.HasStore || found.OfVersion6 != setup.Exists(string(v)+"/config/root.secret") {
+			t.Errorf("%+v, %v", found, err)
+		}
+		return found.Warnings, err
+	}
+	both := []string{secretVariable + "=" + strings.Repeat("s", 32), kmsVariable + "=" + kmsValue("a")}
+	if warnings, err := checked(both...); err != nil || !strings.Contains(strings.Join(warnings, ""), "seals the keyring with "+kmsVariable) {
+		t.Errorf("with an unproven secret: %q, %v", warnings, err)
+	}
+	v.run(t, both...)
+	if warnings, err := checked("ASHLAR_KEYRING_FILE=" + keyringFile(t, ring)); err != nil || len(warnings) != 1 {
+		t.Errorf("with an export in place of the key: %q, %v", warnings, err)
+	}
+	if _, err := checked(); err == nil {
+		t.Error("the key is not needed")
+	}
+}
