@@ -122,7 +122,8 @@ func TestImage(t *testing.T) {
 			test(t, images.minio)
 		})
 	}
-	for name, test := range map[string]func(*testing.T, store){"volume": onVolume, "devices": onDevices, "mistakes": mistakes, "supplied key": withSuppliedKey, "backups": backups} {
+	for name, test := range map[string]func(*testing.T, store){"volume": onVolume, "devices": onDevices, "mistakes": mistakes, "supplied key": withSuppliedKey,
+		"secrets of targets": withSecretsOfTargets, "backups": backups, "paused copy": copiedWhilePaused, "unpaused copy": copiedWithoutAPause} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, newStore(t, images.plain))
