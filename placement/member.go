@@ -151,7 +151,8 @@ type Member struct {
 	lis    net.Listener
 	peers  peers
 	moment *moments.Run
-	copied bool // its directory was copied while it ran
+	// copied is when it has found that its directory was copied while it ran, or zero.
+	copied time.Time
 
 	// blank: there was no state when the member started, and it joined no quorum.
 	blank   atomic.Bool
@@ -246,7 +247,9 @@ func (m *Member) open() (err error) {
 	if err := m.serveMetrics(); err != nil {
 		return err
 	}
-	m.copied = moments.Placement.CopiedInUse(m.cfg.Dir)
+	if moments.Placement.CopiedInUse(m.cfg.Dir) {
+		m.copied = time.Now()
+	}
 	m.moment, err = moments.Placement.Begin(m.cfg.Dir) // its write also tests the volume
 	if volumefault.Is(err) {
 		return volumeFails(&m.cfg, err.Error())

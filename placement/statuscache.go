@@ -62,6 +62,10 @@ func (s *scheduler) judge() (*judged, error) {
 		s.verdict.walked = health.WalkMap(j.m)
 	}
 	j.status = s.m.worded(s.verdict.walked.Judge(j.facts))
+	// A copy of a running store can lack any object, and only its first data check tells.
+	if j.status.Verdict == health.Repairing && j.status.CheckPending && j.facts.Check.Counted.Before(s.m.copied) {
+		j.status.Verdict = health.Degraded
+	}
 	var err error
 	if j.reply, err = encodeStatus(j.status); err != nil {
 		return nil, err

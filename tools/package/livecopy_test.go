@@ -136,7 +136,7 @@ func copiedWithoutAPause(t *testing.T, s store) {
 
 var namesLoss = regexp.MustCompile(`STRIPES_UNREADABLE|SHARDS_ROLLED_BACK|QUORUM_OUTDATED`)
 
-// outcome returns the first status that is HEALTHY or names a loss, or the log of a container that has ended.
+// outcome returns the first status that is HEALTHY or names a loss and its remedy, or the log of a container that has ended.
 func (c *container) outcome() (status string) {
 	for limit := time.After(waitMax); ; {
 		select {
@@ -147,7 +147,7 @@ func (c *container) outcome() (status string) {
 		case <-time.After(250 * time.Millisecond):
 		}
 		status, _ = c.exec("/usr/bin/ashlar", "status") // the text tells
-		if strings.HasPrefix(status, "HEALTHY") || namesLoss.MatchString(status) {
+		if strings.HasPrefix(status, "HEALTHY") || namesLoss.MatchString(status) && strings.Contains(status, "ashlar recover") {
 			return status
 		}
 	}
