@@ -84,6 +84,7 @@ func (d DiskRoom) PieceBytes() uint64 {
 // judgeClasses fills in Classes from what each table survives, and what its pieces alone do. Status.Room becomes the
 // free space of STANDARD, or that of another table if that is full or nearly full, and fuller.
 func (st *Status) judgeClasses(m *topology.Map, f Facts, positions *seats, reads, pieces []Survival) {
+	arriving := positions.arriving(m, f)
 	for _, class := range m.Classes() {
 		c := ClassStatus{Class: class, Reads: reads[class.Table].Worst(reads[class.SmallTable]), Counted: f.Check.Counted}
 		c.PiecesSurviveDisks = min(pieces[class.Table].Disks, pieces[class.SmallTable].Disks)
@@ -92,7 +93,7 @@ func (st *Status) judgeClasses(m *topology.Map, f Facts, positions *seats, reads
 			c.PiecesSurviveDisks = min(c.PiecesSurviveDisks, f.RepairSurvives.Disks)
 		}
 		for _, t := range slices.Compact([]uint8{class.Table, class.SmallTable}) {
-			disks, space := tableCapacity(m, f, positions, int(t))
+			disks, space := tableCapacity(m, f, positions, int(t), arriving)
 			if t == 0 {
 				st.Capacity.StoredBytes, st.Capacity.UsableBytes, st.Room = disks.StoredBytes, disks.UsableBytes, space
 			}

@@ -52,6 +52,17 @@ func (f Facts) reportsContent() bool {
 	return false
 }
 
+// rawPerPieceByte is what the pieces on all disks take for each byte of their data.
+func rawPerPieceByte(f Facts) float64 {
+	var raw, data uint64
+	for _, d := range f.Disks {
+		for _, h := range d.Content {
+			raw, data = raw+h.RecordBytes+h.Pieces*footerEntry, data+h.StripeBytes/uint64(max(h.Code.K, 1))
+		}
+	}
+	return max(1, float64(raw)/float64(max(data, 1)))
+}
+
 // heldIn adds up what all disks hold of a table.
 func heldIn(m *topology.Map, f Facts, table int) (sums []Held) {
 	for n := range m.Disks {
@@ -177,12 +188,13 @@ func slotsOf(m *topology.Map, code ashlar.Code) []int {
 }
 
 // tableCapacity evaluates the disks of one table of a formed map. What other tables have on them counts as stored.
-// The free space is nil if it is not known.
-func tableCapacity(m *topology.Map, f Facts, t *seats, table int) (Capacity, *Room) {
+// The free space is what remains after the arriving bytes, and nil if it is not known.
+func tableCapacity(m *topology.Map, f Facts, t *seats, table int, arriving []float64) (Capacity, *Room) {
 	if m.Table(table).Large.K == 0 {
 		return Capacity{}, nil
 	}
 	r := newRooms(m.View(table), f)
+	r.arriving = arriving
 	c, stored, unreported := Capacity{RawBytes: r.rawBytes()}, 0.0, uint64(0)
 	for n, slots := range r.slots {
 		d, own := f.Disks[topology.DiskNum(n)], slots > 0 || len(m.Tables) == 0

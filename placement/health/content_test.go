@@ -65,6 +65,44 @@ func TestFreeSpaceIsForTheContent(t *testing.T) {
 	}
 }
 
+// A quarter of each disk is used. Six empty disks take over, so that a quarter of them will be used too.
+func TestFreeSpaceLeavesRoomForAMove(t *testing.T) {
+	for _, length := range []uint64{100, 4 << 20} {
+		m, f := emptyCluster(t)
+		store(m, &f, 0, (1<<30)/64/(length/4+testHead+footerEntry), length)
+		want := Judge(m, f).Room
+		old := topology.DiskNum(len(m.Disks))
+		for n := range old {
+			m.Disks = append(m.Disks, m.Disks[n])
+			f.Disks[old+n] = DiskFacts{Room: DiskRoom{Segments: uint32(m.Disks[n].Bytes / (testSegment / 8)), SegmentBytes: testSegment / 8}}
+		}
+		m.Groups = slices.Clone(m.Groups)
+		for g, group := range m.Groups {
+			m.Groups[g] = topology.Group{}
+			for i, n := range group.Disks {
+				m.Groups[g].Disks = append(m.Groups[g].Disks, old+n)
+				m.Groups[g].Fills = append(m.Groups[g].Fills, topology.Fill{Position: uint8(i), From: n})
+			}
+		}
+		check := func(when string) {
+			if got := Judge(m, f).Room; !within(got.IntactBytes(), want.IntactBytes(), 0.05) || !within(uint64(got.UsedPercent), uint64(want.UsedPercent), 0.15) {
+				t.Errorf("objects of %d bytes, %s: %+v, want %+v", length, when, got, want)
+			}
+		}
+		check("before the hosts have counted")
+		f.Moves.Listed.Disks = map[topology.DiskNum]DiskListed{}
+		for n := range old {
+			held := f.Disks[n].Content[0]
+			f.Moves.Listed.Disks[old+n] = DiskListed{Positions: 128, Bytes: held.StripeBytes / uint64(held.Code.K)}
+		}
+		check("when they have")
+		for n := range old {
+			f.Disks[old+n], f.Moves.Listed.Disks[old+n] = f.Disks[n], DiskListed{Positions: 128}
+		}
+		check("when all is copied")
+	}
+}
+
 func TestAClassIsAsFullAsItsDisks(t *testing.T) {
 	m, f := emptyCluster(t)
 	store(m, &f, 1, 22<<30/9/100/64, 100)

@@ -9,6 +9,7 @@ package health
 import (
 	"math"
 
+	"ashlar"
 	"ashlar/placement/topology"
 )
 
@@ -62,6 +63,33 @@ func (t *seats) workByDisk(m *topology.Map, f Facts) []diskWork {
 				all[fill.From].paused = false
 				all[g.Disks[fill.Position]].paused = false
 			}
+		}
+	}
+	return all
+}
+
+// arriving estimates the raw bytes that rebuilds and moves have yet to write to each disk. It is nil if none runs.
+func (t *seats) arriving(m *topology.Map, f Facts) []float64 {
+	if t.filling == 0 {
+		return nil
+	}
+	all, sizes := make([]float64, len(m.Disks)), NewPositionSizes(m, f)
+	average := t.perPosition(m, func(n topology.DiskNum) uint64 { return f.Disks[n].UsedBytes })
+	for g, group := range m.Groups {
+		for _, fill := range group.Fills {
+			raw := average
+			if sizes != nil {
+				size := sizes.Of(ashlar.GroupID(g), int(fill.Position), fill.From)
+				raw = float64(size.Bytes + size.Pieces*footerEntry)
+			}
+			all[group.Disks[fill.Position]] += raw
+		}
+	}
+	withHeaders := rawPerPieceByte(f)
+	for n, listed := range f.Moves.Listed.Disks {
+		if int(n) < len(all) && t.to[n] > 0 { // the count has what leaves the disk too
+			positions := float64(t.from[n] + t.to[n])
+			all[n] = all[n]*max(0, 1-listed.Positions/positions) + float64(listed.Bytes)*withHeaders*float64(t.to[n])/positions
 		}
 	}
 	return all

@@ -16,13 +16,13 @@ func Potential(m *topology.Map, f Facts) (usableBytes uint64, reads Survival) {
 	}
 	c := capacity(m, empty, newSeats(m))
 	if m.Formed() {
-		c, _ = tableCapacity(m, empty, newSeats(m), 0)
+		c, _ = tableCapacity(m, empty, newSeats(m), 0, nil)
 	}
-	return c.UsableBytes, count(m, empty).reads
+	return c.UsableBytes, survivesOn(m, f)
 }
 
 // DuringMove returns what a cluster survives while it goes from one layout to another, if all that may return is online.
-func DuringMove(before, after *topology.Map) Survival {
+func DuringMove(before, after *topology.Map, f Facts) Survival {
 	m := restored(after)
 	for g := range m.Groups {
 		for i, n := range before.Groups[g].Disks {
@@ -31,7 +31,27 @@ func DuringMove(before, after *topology.Map) Survival {
 			}
 		}
 	}
-	return count(m, Facts{}).reads
+	return survivesOn(m, f)
+}
+
+// survivesOn returns what a map survives on the machines and drives that f reports. No other fact counts.
+func survivesOn(m *topology.Map, f Facts) Survival {
+	hardware, reported := Facts{Disks: map[topology.DiskNum]DiskFacts{}}, storageServices(f)
+	for n, d := range f.Disks {
+		hardware.Disks[n] = DiskFacts{Drive: d.Drive}
+	}
+	for _, h := range m.Hosts {
+		s, online := reported[h.Name]
+		if !online {
+			s = Service{Role: "storage", Name: h.Name, Machine: h.Machine, Kernel: h.Kernel}
+		}
+		hardware.Services = append(hardware.Services, s)
+	}
+	c, drives := count(m, hardware), findDrives(m, hardware)
+	c.countDrives(m, hardware, drives)
+	c.countStateVolumes(m, hardware, drives)
+	c.countMachines(m, hardware, drives)
+	return c.reads
 }
 
 // restored returns a copy in which everything that may return is online, and every position is filled.

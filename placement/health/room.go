@@ -77,6 +77,8 @@ type rooms struct {
 	hasSmall   bool
 	// worth converts a disk's raw bytes of that content into bytes of whole pieces. It is nil without content.
 	worth []float64
+	// arriving has the raw bytes that rebuilds and moves will write to each disk. It may be nil.
+	arriving []float64
 
 	piece uint64
 	free  [][]topology.DiskNum // see withSpace
@@ -148,6 +150,17 @@ func (r *rooms) writable(n int) (now, later uint64) {
 	return now, max(now, fits-min(used, fits))
 }
 
+// promised is how many bytes of pieces a disk needs for rebuilds and moves.
+func (r *rooms) promised(n int) uint64 {
+	switch {
+	case r.arriving == nil:
+		return 0
+	case r.worth != nil:
+		return uint64(r.arriving[n] * r.worth[n])
+	}
+	return uint64(r.arriving[n] / float64(r.record()) * float64(r.piece))
+}
+
 // usable is how many user bytes fit until the first disk is full: every group takes the
 // same share of what comes.
 func (r *rooms) usable() uint64 {
@@ -185,7 +198,8 @@ func (r *rooms) room(usable uint64) *Room {
 		room.DisksFull += one(r.f.Disks[topology.DiskNum(i)].Room.full())
 		room.DisksTooSmall += one(r.known(i) && r.f.Disks[topology.DiskNum(i)].Room.SegmentBytes < r.record())
 		n, l := r.writable(i)
-		now[i], later[i] = float64(n)/load, float64(l)/load
+		taken := r.promised(i)
+		now[i], later[i] = float64(n-min(taken, n))/load, float64(l-min(taken, l))/load
 		empty[i] = float64(r.fits(i)) / load
 		if now[i] < fullest {
 			first = topology.DiskNum(i)

@@ -104,7 +104,10 @@ func (c *census) countMachines(m *topology.Map, f Facts, d drives) []machine {
 	}
 	if repair := f.RepairSurvives; repair != nil { // hosts do not say where those stripes are
 		largest := slices.MaxFunc(shared, func(a, b machine) int { return len(a.hosts) - len(b.hosts) })
-		c.reads.Hosts = min(c.reads.Hosts, repair.Hosts/len(largest.hosts))
+		hosts := repair.Hosts / len(largest.hosts)
+		for t, s := range c.tables {
+			c.lower(t, Survival{Disks: s.Disks, Hosts: hosts, Zones: s.Zones})
+		}
 	}
 	if apart.Hosts > 0 && together.reads.Hosts == 0 {
 		return shared

@@ -47,7 +47,7 @@ func Empty(m *topology.Map, f health.Facts, disks []topology.DiskNum) Drain {
 	after = with(after, changes)
 	d.Cost = cost(m, f, changes)
 	d.UsableBytes, d.Survives = compare(m, after, f)
-	d.UsableBytes, d.During = d.UsableBytes.forContent(m, after, f), d.Survives.during(m, after, changes)
+	d.UsableBytes, d.During = d.UsableBytes.forContent(m, after, f), d.Survives.during(m, after, f, changes)
 	d.Less = d.Survives.Less()
 	d.fullest(m, f, changes)
 	left := 0

@@ -113,7 +113,7 @@ func Make(m *topology.Map, f health.Facts) (Plan, error) {
 		some = some || m.TableCount() > 1 && gains(compare(m.View(t), after.View(t), f))
 	}
 	p.Nothing = p.ID != "" && p.TwinsAfter >= p.Twins && !some && len(layout.Check(after)) >= len(layout.Check(m))
-	p.UsableBytes, p.During = p.UsableBytes.forContent(m, after, f), p.Survives.during(m, after, p.Changes)
+	p.UsableBytes, p.During = p.UsableBytes.forContent(m, after, f), p.Survives.during(m, after, f, p.Changes)
 	return p, nil
 }
 
@@ -178,12 +178,12 @@ func (u Usable) forContent(m, after *topology.Map, f health.Facts) Usable {
 }
 
 // during returns what the cluster survives during changes, or nil if Now or After says as much.
-func (c Change) during(m, after *topology.Map, changes []layout.Change) *health.Survival {
+func (c Change) during(m, after *topology.Map, f health.Facts, changes []layout.Change) *health.Survival {
 	if len(changes) == 0 {
 		return nil
 	}
 	ends := c.Now.Worst(c.After)
-	if least := ends.Worst(health.DuringMove(m, after)); least != ends {
+	if least := ends.Worst(health.DuringMove(m, after, f)); least != ends {
 		return &least
 	}
 	return nil
