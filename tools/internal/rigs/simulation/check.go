@@ -142,7 +142,7 @@ func (w *world) doubtStatus(m *topology.Map, st *health.Status) (all []doubt) {
 			add(HonestStatus, lag, string(st.Verdict))
 		default:
 			for _, d := range domains {
-				if n := d.claimed(st.Reads); n > 0 && !h.survives(k, n, d.of) {
+				if n := d.claimed(claimedFor(m, st, s.ID.Table())); n > 0 && !h.survives(k, n, d.of) {
 					add(HonestStatus, lag, fmt.Sprintf("%q and survives any %d %s", st.Verdict, n, d.name))
 					break
 				}
@@ -154,12 +154,12 @@ func (w *world) doubtStatus(m *topology.Map, st *health.Status) (all []doubt) {
 		all = append(all, doubt{HonestLoss, "metadata", searchLag, func() string {
 			return fmt.Sprintf("status says %s, but a metadata shard has no majority", st.Verdict)
 		}})
-	case spare >= 0 && st.Reads.Hosts > spare:
+	case spare >= 0 && claimedOfRows(st).Hosts > spare:
 		all = append(all, doubt{HonestStatus, "metadata", searchLag, func() string {
-			return fmt.Sprintf("status says that it survives any %d hosts, but a metadata shard survives %d", st.Reads.Hosts, spare)
+			return fmt.Sprintf("status says that it survives any %d hosts, but a metadata shard survives %d", claimedOfRows(st).Hosts, spare)
 		}})
 	}
-	return append(all, w.doubtSharing(m, st)...)
+	return slices.Concat(all, w.doubtSharing(m, st), w.doubtZones(m, st), w.doubtWrites(st))
 }
 
 func (h holders) String() string {

@@ -78,17 +78,6 @@ func TestCheckerNotices(t *testing.T) {
 			w.change(func() { clear(w.model.stripes) })
 			w.awaitCleanDisks()
 		}},
-		{"free space is twice too high", HonestStatus, func(w *world) {
-			for range 2*searchLag/time.Minute + 1 {
-				st, _ := w.operator.Status(w.ctx)
-				st.Classes[0].Room.WritableBytes *= 2
-				w.mu.Lock()
-				doubts := w.doubtFreeSpace(w.operator.Map(), &st)
-				w.mu.Unlock()
-				w.age(doubts)
-				time.Sleep(time.Minute)
-			}
-		}},
 		{"a disk with data is called safe", SafeToPull, func(w *world) {
 			for range 2*searchLag/time.Minute + 1 {
 				d, _ := first(w)

@@ -55,7 +55,7 @@ func (w *world) renewDisks(c choice) string {
 	}
 	w.pass(eventPace)
 	numbers := w.numbers(old)
-	if _, epoch, err := w.operator.Drain(w.ctx, numbers, true); err == nil && epoch != 0 {
+	if epoch, err := w.startDrain(numbers, true); err == nil && epoch != 0 {
 		w.passUntil(5*time.Minute, func() bool { return len(w.drained()) >= len(numbers) })
 	}
 	w.putSoon(c.Rand, 4)
@@ -71,7 +71,7 @@ func (w *world) spreadSoon(c choice) {
 
 func (w *world) spread() {
 	if p, err := w.operator.Plan(w.ctx); err == nil && p.ID != "" {
-		if _, err := w.operator.Apply(w.ctx, p.ID); err == nil {
+		if w.applyPlan(p) == nil {
 			w.note("a plan moves %d positions", p.Seats)
 		}
 	}
@@ -84,8 +84,7 @@ func (w *world) planApply(c choice) string {
 		return ""
 	}
 	w.after(c.For%(10*time.Second), func() {
-		_, err := w.operator.Apply(w.ctx, p.ID)
-		w.note("the plan is applied: %t", err == nil)
+		w.note("the plan is applied: %t", w.applyPlan(p) == nil)
 	})
 	return fmt.Sprintf("%d positions", p.Seats)
 }
@@ -104,7 +103,7 @@ func (w *world) drain(c choice, disks []*disk) string {
 	if len(numbers) == 0 {
 		return ""
 	}
-	if _, epoch, err := w.operator.Drain(w.ctx, numbers, c.IntN(4) > 0); err != nil || epoch == 0 {
+	if epoch, err := w.startDrain(numbers, c.IntN(4) > 0); err != nil || epoch == 0 {
 		return ""
 	}
 	if c.IntN(2) == 0 {

@@ -49,6 +49,8 @@ type director struct {
 	summary   string
 	// pulls are the drained disks that the operator pulls when that is called safe.
 	pulls []*disk
+	// plan is the last one that was applied, until it has been compared with the map.
+	plan *appliedPlan
 	// snapshots have been taken and not yet restored.
 	snapshots []*snapshot
 	restored  time.Time // when the last one was, or a disk returned that may know of it
@@ -168,6 +170,7 @@ func (w *world) nap(d time.Duration) {
 func (w *world) observe() {
 	if m := w.operator.Map(); m.Epoch != w.epoch {
 		w.countPortions(m, w.epoch)
+		w.checkLastPlan(m)
 		w.epoch = m.Epoch
 		w.hurry(mapPace)
 		w.logMap(m)

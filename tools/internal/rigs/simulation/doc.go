@@ -94,7 +94,8 @@
 //     pieces. No version or delete marker expires early, or while it is locked. While the status names a
 //     version that a restore of devices has taken, the pieces that it replaced stay.
 //   - (c) "ashlar status" promises no more than the disks and replicas can survive. HEALTHY means that every
-//     piece exists. "host ok-to-stop" is right. The free space of each class fits the disks, within 15 %.
+//     piece exists. "host ok-to-stop" is right. So are the figures of each class, of writes and of plans (survival.go).
+//     Every figure of free space is within 15 % of the model's range, also during a move (freespace.go).
 //   - (d) A disk that is called safe to pull has no only copy. For a failed disk: none that an unreadable
 //     stripe needs. One that hangs has failed.
 //   - (e) Beyond the tolerance the status is UNAVAILABLE, lost objects are named, and requests get 503,

@@ -77,15 +77,16 @@ func (w *world) doubtSharing(m *topology.Map, st *health.Status) (all []doubt) {
 	if w.shape.Hardware == (Hardware{}) {
 		return nil
 	}
+	rows := claimedOfRows(st)
 	claim := func(claimed int, what string, lost func(*host) bool) {
 		if _, spare := w.metadata(m, func(h *host) bool { return h.runs() && !lost(h) }); claimed > 0 && spare < 0 {
 			all = append(all, doubt{HonestStatus, what, searchLag, func() string {
-				return fmt.Sprintf("status says that it survives %+v, but a metadata shard has no majority without %s", st.Reads, what)
+				return fmt.Sprintf("status says that it survives %+v, but a metadata shard has no majority without %s", rows, what)
 			}})
 		}
 	}
 	for _, h := range w.hosts {
-		claim(st.Reads.Hosts, h.machine, func(o *host) bool { return o.machine == h.machine })
+		claim(rows.Hosts, h.machine, func(o *host) bool { return o.machine == h.machine })
 	}
 	if slices.ContainsFunc(m.Shards, func(sh topology.Shard) bool { return len(sh.Replicas) == 1 }) {
 		return all // the manual says that only the data disks count then
@@ -99,9 +100,9 @@ func (w *world) doubtSharing(m *topology.Map, st *health.Status) (all []doubt) {
 		}
 	}
 	for i, a := range drives {
-		claim(st.Reads.Disks, a, func(h *host) bool { return stateOn(h) == a })
+		claim(rows.Disks, a, func(h *host) bool { return stateOn(h) == a })
 		for _, b := range drives[:i] {
-			claim(st.Reads.Disks-1, a+" and "+b, func(h *host) bool { return stateOn(h) == a || stateOn(h) == b })
+			claim(rows.Disks-1, a+" and "+b, func(h *host) bool { return stateOn(h) == a || stateOn(h) == b })
 		}
 	}
 	return all

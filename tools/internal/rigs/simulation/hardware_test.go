@@ -28,14 +28,23 @@ func TestSurvivesCountsMachinesAndDrives(t *testing.T) {
 				if err != nil || st.Reads != want || st.Verdict != health.Healthy {
 					t.Errorf("%s, survives %+v, want %+v: %v", st.Verdict, st.Reads, want, err)
 				}
+				if p, err := h.operator.Plan(h.ctx); err != nil || p.Survives.Now != want || p.Survives.After != want {
+					t.Errorf("a plan survives %+v, want %+v: %v", p.Survives, want, err)
+				}
 				m := h.operator.Map()
 				h.mu.Lock()
 				defer h.mu.Unlock()
-				for _, claim := range []health.Survival{want, {Disks: want.Disks + 1}, {Hosts: want.Hosts + 1}} {
-					st.Reads = claim
-					if doubted := len(h.doubtStatus(m, &st)) > 0; doubted != (claim != want) {
-						t.Errorf("the model doubts %+v: %t", claim, doubted)
+				for _, figure := range []*health.Survival{&st.Reads, &st.Classes[0].Reads} {
+					for _, claim := range []health.Survival{{Disks: want.Disks + 1}, {Hosts: want.Hosts + 1}, {Zones: 1}, want} {
+						*figure = claim
+						if doubted := len(h.doubtStatus(m, &st)) > 0; doubted != (claim != want) {
+							t.Errorf("the model doubts %+v: %t", claim, doubted)
+						}
 					}
+				}
+				st.Writes.Disks++
+				if len(h.doubtWrites(&st)) == 0 && hardware.DisksPerDrive == 1 && !hardware.StateOnDrive {
+					t.Errorf("the model believes that writes survive %+v", st.Writes)
 				}
 			})
 		})

@@ -68,7 +68,7 @@ var hardPaths = []string{
 	"restore of a backup", "recovery of shards", "loss of all metadata",
 	pathCompressedRead, pathCompressing, pathDecompressing, pathIncompressible,
 	pathBatchPowerCut, pathBatchSecondFailure, pathLaterPortion,
-	pathOutrun, pathUnreadDisk, pathQueueFull,
+	pathOutrun, pathUnreadDisk, pathQueueFull, pathFreeCompared, pathFreeInMove, pathPlanCompared,
 }
 
 // rareStream is the random stream that nothing else draws from.

@@ -1,0 +1,92 @@
+//go:build integration
+
+package simulation
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/placement/health"
+)
+
+// falseStatus returns the model's doubts about the free space in a status that was edited.
+func (w *world) falseStatus(edit func(*health.Status)) string {
+	st, err := w.operator.Status(w.ctx)
+	must(err)
+	edit(&st)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	var texts []string
+	for _, d := range w.doubtFreeSpace(w.operator.Map(), &st) {
+		texts = append(texts, d.text())
+	}
+	return strings.Join(texts, "\n")
+}
+
+func TestEachFigureOfFreeSpaceIsCompared(t *testing.T) {
+	withTwoMedia(t, func(j *journalRun, _, _ []*disk) {
+		if doubts := j.falseStatus(func(*health.Status) {}); doubts != "" {
+			t.Error(doubts)
+		}
+		for of, line := range map[string]func(*health.Status) *health.Room{
+			"the cluster":    func(st *health.Status) *health.Room { return st.Room },
+			"class STANDARD": func(st *health.Status) *health.Room { return st.Classes[0].Room },
+			"class OTHER":    func(st *health.Status) *health.Room { return st.Classes[1].Room },
+		} {
+			for _, c := range []struct {
+				figure string
+				edit   func(*health.Room)
+			}{
+				{"free bytes", func(r *health.Room) { r.WritableBytes *= 2 }},
+				{"free bytes", func(r *health.Room) { r.DegradedBytes = r.WritableBytes / 2 }},
+				{"writable bytes", func(r *health.Room) { r.DegradedBytes, r.WritableBytes = r.WritableBytes, 2*r.WritableBytes }},
+				{"free bytes after compaction", func(r *health.Room) { r.ReclaimableBytes = r.WritableBytes }},
+				{"free raw bytes", func(r *health.Room) { r.RawBytes *= 2 }},
+				{"free raw bytes", func(r *health.Room) { r.RawBytes /= 2 }},
+				{"percent used", func(r *health.Room) { r.UsedPercent += 40 }},
+				{"percent used", func(r *health.Room) { r.UsedPercent -= 40 }},
+			} {
+				if doubts := j.falseStatus(func(st *health.Status) { c.edit(line(st)) }); !strings.Contains(doubts, c.figure+" of "+of) {
+					t.Errorf("the model believes false %s of %s: %s", c.figure, of, doubts)
+				}
+			}
+		}
+	})
+}
+
+// Half of the disks are drained, and the move is paused.
+func TestFreeSpaceAndPlanOfADrain(t *testing.T) {
+	shape := Shape{Hosts: 3, Zones: 3, Disks: 2, Large: ashlar.Code{K: 2, M: 1}, Small: ashlar.Code{K: 1, M: 2}, Groups: 2, Shards: 1, Objects: 60, Fill: 40, Paused: true}
+	r := run(t, Scenario{Shape: shape}, nil, func(w *world) {
+		w.populate()
+		var leaving []*disk
+		for _, h := range w.hosts {
+			leaving = append(leaving, h.disks[0])
+		}
+		w.pass(time.Minute)
+		before, _ := w.operator.Status(w.ctx)
+		if epoch, err := w.startDrain(w.numbers(leaving), true); err != nil || epoch == 0 {
+			t.Error("the drain is rejected: ", err)
+			return
+		}
+		promise := w.plan
+		w.disturb()
+		w.pass(time.Minute)
+		if counts := w.result.Counts.Requests; w.failed() || counts[pathFreeInMove] == 0 || counts[pathPlanCompared] != 1 {
+			t.Error("the drain was not found true: ", counts)
+			return
+		}
+		ignoresMove := func(st *health.Status) { st.Room.WritableBytes = before.Room.WritableBytes / 2 }
+		if w.falseStatus(ignoresMove) == "" {
+			t.Error("the model ignores the move")
+		}
+		promise.survives.After.Zones++
+		w.plan = promise
+		w.checkLastPlan(w.operator.Map())
+	})
+	if r.Failure == nil || !strings.Contains(r.Failure.Text, "any 2 zones after") {
+		t.Errorf("want a false plan:\n%s", strings.Join(r.History, "\n"))
+	}
+}
