@@ -30,6 +30,8 @@ type Config struct {
 	// AssumeSeparateHardware keeps the host from reporting its kernel and the drives below its disks. It then
 	// counts as a machine, and each disk as a drive.
 	AssumeSeparateHardware bool `toml:"assume-separate-hardware,omitempty"`
+	// WaitForJournal makes writes wait for the journal even if the replicas seem to be on three machines.
+	WaitForJournal bool `toml:"wait-for-journal,omitempty"`
 	// Dir holds the metadata replicas and the disks' indexes: on an SSD.
 	Dir string `toml:"dir"`
 	// Listen is the host:port for bytes (HTTP/1.1), ListenRPC the one for small

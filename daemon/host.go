@@ -487,8 +487,8 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.metaDir = metaDir(m)
 	h.shards, err = replica.Open(replica.Config{
 		Host: h.id, Dir: filepath.Join(h.cfg.Dir, h.metaDir), Transport: h.link, Unreachable: h.link.Unreachable, Map: m, Log: h.log,
-		Owner:      fmt.Sprint(m.Cluster, "/", h.cfg.Name),
-		Journal:    h.newJournal(pool),
+		Owner:   fmt.Sprint(m.Cluster, "/", h.cfg.Name),
+		Journal: h.newJournal(pool), WaitForJournal: h.cfg.WaitForJournal,
 		CacheBytes: h.cfg.MetadataCache, Room: h.state.Room, Boot: h.boot, Started: h.place.BeatNow, FS: h.machine.FS, Pebble: h.machine.Pebble, Values: run,
 	})
 	if err != nil {

@@ -41,6 +41,7 @@ func devCommand() *cobra.Command {
 		Use:   "dev",
 		Short: "Run a complete test cluster on this machine",
 		Long: `Run a complete cluster on this machine, for evaluation and for fault tests.
+The status counts each host as a machine and each disk as a drive, although they share this one.
 
 The disks are sparse files in --dir, unless --devices names others. If --dir already has a
 cluster, that starts again with its topology and data. The root key comes from ASHLAR_ACCESS_KEY
@@ -90,6 +91,7 @@ The gateways' settings, such as --region, are not remembered: pass them at every
 	f.IntVar(&cfg.Gateways, "gateways", 2, "number of gateways; only with --processes")
 	f.Var(sizeFlag{&cfg.MetadataCache}, "metadata-cache", "metadata cache of each host, for example 1GiB")
 	f.BoolVar(&cfg.ReadCache, "read-cache", true, "cache frequently read data; with --read-cache=false every read goes to the disks")
+	f.BoolVar(&cfg.WaitForJournal, "wait-for-journal", true, "acknowledge a write once the data disks have its metadata; with --wait-for-journal=false writes are as fast as on separate machines")
 	f.Var(sizeFlag{&cfg.DiskBytes}, "disk-size", "size of each disk that is a file, for example 4GiB")
 	f.BoolVar(&cfg.HardDisks, "hard-disks", false, "make every disk as slow as a 7,200 rpm disk: one head, 8 ms a seek, 200 MB/s")
 	cfg.StripeBytes, cfg.SmallMax = 16<<20, 1<<20

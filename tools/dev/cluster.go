@@ -602,6 +602,7 @@ func hostConfig(cfg *Config, spec hostSpec, members []string, bytes, rpc string)
 		Name: spec.Name, Zone: spec.Zone, Rack: spec.Name, Dir: filepath.Join(cfg.hostDir(spec.Name), "state"),
 		Listen: bytes, ListenRPC: rpc, Placement: members, BufferBytes: devparams.HostBufferBytes, MetadataCache: cfg.MetadataCache,
 		AssumeSeparateHardware: true, ClaimBlank: true, FaultDir: cfg.faultDir(), NoReadCache: !cfg.ReadCache, ModelHardDisks: cfg.HardDisks,
+		WaitForJournal: cfg.WaitForJournal,
 	}
 	switch {
 	case cfg.StripeBytes == 0 && !cfg.SetupDefaults:

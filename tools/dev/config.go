@@ -63,6 +63,9 @@ type Config struct {
 	// ReadCache lets hosts serve from memory what is read often. Without it every read
 	// shows what the disks have, which tests rely on.
 	ReadCache bool
+	// WaitForJournal is wait-for-journal of daemon.toml. The hosts count as separate machines, but all their state
+	// directories are in Dir. Without it, writes take the path of a cluster on several machines, which tests rely on.
+	WaitForJournal bool
 	// HardDisks makes every disk as slow as a 7,200 rpm disk.
 	HardDisks bool
 	// StripeBytes and SmallMax are stripe-bytes and small-max-bytes of a new cluster. 0 means

@@ -142,7 +142,7 @@ func (p *Processes) startHost(spec hostSpec, members []string, runs bool) error 
 		return err
 	}
 	cfg := hostConfig(&p.cfg, spec, members, bytes, rpc)
-	cfg.AssumeSeparateHardware = p.recent
+	cfg.AssumeSeparateHardware, cfg.WaitForJournal = p.recent, cfg.WaitForJournal && p.recent
 	if cfg.TLSDir, err = p.cfg.identityDir(wire.RoleStorage, spec.Name); err != nil {
 		return err
 	}

@@ -137,6 +137,29 @@ func TestKillAll(t *testing.T) {
 	}
 }
 
+// TestWritesSurviveTheLossOfAllState kills the command just after a write. Its three hosts are on one machine.
+func TestWritesSurviveTheLossOfAllState(t *testing.T) {
+	t.Parallel()
+	cfg := clustertest.Config(t)
+	args := []string{"dev", "--json", "--dir", cfg.Dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--hosts", "1", "--members", "1", "--disks", "2", "--disk-size", "512MiB"}
+	first := startCommand(t, cfg, args)
+	client := clustertest.S3Client(t, first.S3, cfg)
+	clustertest.MakeBucket(t, client)
+	objects := clustertest.ShortSamples(9, "last")
+	clustertest.PutAll(t, client, objects)
+	first.killTree(t, 0)
+	for _, dir := range []string{"placement", "hosts/a1/state", "hosts/b1/state", "hosts/c1/state"} {
+		if err := os.Rename(filepath.Join(cfg.Dir, dir), filepath.Join(t.TempDir(), "lost")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if out, err := exec.Command(devtest.Program(t), "recover", "--dir", cfg.Dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	second := startCommand(t, cfg, args)
+	clustertest.CheckAll(t, clustertest.S3Client(t, second.S3, cfg), objects, "after the recovery")
+}
+
 // command is a running `ashlar dev`.
 type command struct {
 	S3    string `json:"s3"`

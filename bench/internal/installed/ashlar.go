@@ -77,6 +77,9 @@ func (s *side) ashlar(ctx context.Context, form ...string) error {
 		"--code", code, "--setup-defaults", fmt.Sprint("--read-cache=", s.ReadCache), "--console-listen", "",
 	}, form...)
 	s.used = s.ashlarUsed
+	if s.Hosts >= 3 { // they stand for separate machines
+		args = append(args, "--wait-for-journal=false")
+	}
 	if s.Compress {
 		args = append(args, "--compress")
 	}

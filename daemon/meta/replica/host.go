@@ -85,6 +85,8 @@ type Config struct {
 	// Journal, if set, is given each leadership as it begins, and must not block. Shards with fewer
 	// than three voters then respond only with what their Tenure says is durable.
 	Journal func(*Tenure)
+	// WaitForJournal makes all shards do so.
+	WaitForJournal bool
 
 	// FS holds Dir; nil is the operating system's. Values, if set, gives the context of the
 	// host's goroutines its values.

@@ -286,7 +286,7 @@ func (h *Host) synchronous(opts meta.Options, r *replica) bool {
 	conf := r.conf.Load().conf
 	outgoing := len(conf.GetVotersOutgoing())
 	few := len(conf.GetVoters()) < topology.ShardReplicas || outgoing > 0 && outgoing < topology.ShardReplicas
-	return (few || opts.Journaled || h.newest.Load().ReplicasShareMachine(int(r.shard))) && opts.Import.IsZero()
+	return (few || opts.Journaled || h.cfg.WaitForJournal || h.newest.Load().ReplicasShareMachine(int(r.shard))) && opts.Import.IsZero()
 }
 
 // ContinuesJournal says that an earlier session has begun the journal since the last restore.
