@@ -63,11 +63,11 @@ func rawPerPieceByte(f Facts) float64 {
 	return max(1, float64(raw)/float64(max(data, 1)))
 }
 
-// heldIn adds up what all disks hold of a table.
+// heldIn adds up what the live disks hold of a table. The last report of another one may be years old.
 func heldIn(m *topology.Map, f Facts, table int) (sums []Held) {
 	for n := range m.Disks {
 		for _, h := range f.Disks[topology.DiskNum(n)].Content {
-			if int(h.Table) != table {
+			if int(h.Table) != table || !m.Live(topology.DiskNum(n)) {
 				continue
 			}
 			at := slices.IndexFunc(sums, func(s Held) bool { return s.Code == h.Code && s.Journal == h.Journal })

@@ -199,7 +199,7 @@ func (w *world) mixOf(view *topology.Map, table uint8) (x mix) {
 		}
 		for _, r := range d.pieces {
 			switch {
-			case r.Stripe.Table() != table || !d.serves():
+			case r.Stripe.Table() != table || !view.Live(topology.DiskNum(n)):
 			case r.Stripe.IsJournal():
 				x.journal[r.Piece] += float64(space(r))
 			default:
