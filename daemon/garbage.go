@@ -74,13 +74,41 @@ func (h *Host) mayFreeBy(ctx context.Context, referee trash.Referee, bucket ashl
 // the entry would never be freed. That lookup ends with run instead; each of its calls has a timeout.
 func (h *Host) mayFreeTrash(run, ctx context.Context, bucket ashlar.BucketID, key string) error {
 	return h.keepUnless(ctx, h.referee, bucket, key, func(extents []ashlar.Extent) bool {
-		d := h.depth(allIndexed)
-		if totalStripes(extents) <= stripesPerLookup {
-			return survives(ctx, h.place.Map(), h.registry.Pieces, bucket, key, extents, d)
-		}
-		// A sign that arrives meanwhile may concern stripes that were already looked up.
-		return survives(run, h.place.Map(), h.registry.Pieces, bucket, key, extents, d) && h.depth(d) == d
+		return h.allSurvive(run, ctx, bucket, key, extents)
 	})
+}
+
+func (h *Host) allSurvive(run, ctx context.Context, bucket ashlar.BucketID, key string, extents []ashlar.Extent) bool {
+	d := h.depth(allIndexed)
+	if totalStripes(extents) <= stripesPerLookup {
+		return survives(ctx, h.place.Map(), h.registry.Pieces, bucket, key, extents, d)
+	}
+	// A sign that arrives meanwhile may concern stripes that were already looked up.
+	return survives(run, h.place.Map(), h.registry.Pieces, bucket, key, extents, d) && h.depth(d) == d
+}
+
+// clearsTrash reports whether some entries of one key may be freed, at a cost that does not depend on the
+// key's history. While a restore is suspected it clears nothing, so that every version is looked up.
+func (h *Host) clearsTrash(run, ctx context.Context, entries []trash.Entry) bool {
+	rows, ok := h.referee.(narrower)
+	if !ok || h.suspectsRestore() {
+		return false
+	}
+	m := h.place.Map()
+	extents, ok := rows.VersionsAround(ctx, entries, lastRecovery(m))
+	return ok && h.allSurvive(run, ctx, entries[0].Bucket, entries[0].Key, extents) &&
+		!h.suspectsRestore() && h.place.Map().Generation == m.Generation
+}
+
+// lastRecovery returns a time since which no recovery has joined two histories of the metadata, or zero if none has.
+func lastRecovery(m *topology.Map) time.Time {
+	switch {
+	case m.Restore.Unfinished != (topology.Unfinished{}), m.Generation == 0 && !m.Restore.Run.IsZero():
+		return time.Now()
+	case m.Generation == 0:
+		return time.Time{}
+	}
+	return time.UnixMicro(int64(m.Generation)) // a generation follows the clock
 }
 
 // keepUnless fails with Busy unless the extents of the key's versions survive.

@@ -502,7 +502,8 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 		MayFree: func(ctx context.Context, bucket ashlar.BucketID, key string) error {
 			return h.mayFreeTrash(run, ctx, bucket, key)
 		},
-		Grace: time.Duration(h.cfg.TrashGrace), Log: h.log,
+		Cleared: func(ctx context.Context, entries []trash.Entry) bool { return h.clearsTrash(run, ctx, entries) },
+		Grace:   time.Duration(h.cfg.TrashGrace), Log: h.log,
 	}
 	if h.owners != nil {
 		h.wg.Go(func() { h.owners.Run(run) })

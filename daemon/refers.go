@@ -44,6 +44,11 @@ type (
 		// VersionExtents returns the extents of all versions of a key. It is linearizable.
 		VersionExtents(context.Context, ashlar.BucketID, string) ([]ashlar.Extent, error)
 	}
+	narrower interface {
+		// VersionsAround is VersionExtents for the few versions that can refer to some trash entries of one key,
+		// or can need their pieces. It reports false unless it is certain that nothing refers to an entry.
+		VersionsAround(ctx context.Context, entries []trash.Entry, recovered time.Time) ([]ashlar.Extent, bool)
+	}
 )
 
 func (h *Host) openReferences(opt Options) {

@@ -3,9 +3,11 @@ package store
 import (
 	"context"
 	"iter"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/daemon/meta/trash"
 	"ashlar/s3gw/internal/objectdata/striperefs"
 )
 
@@ -39,6 +41,12 @@ func (r *References) Refers(ctx context.Context, id ashlar.BucketID, key string,
 // VersionExtents returns the extents of all versions of the key. An inline version has none.
 func (r *References) VersionExtents(ctx context.Context, id ashlar.BucketID, key string) (extents []ashlar.Extent, err error) {
 	return r.finder.VersionExtents(ctx, id, key)
+}
+
+// VersionsAround returns the extents of the few versions that can refer to some trash entries of one key, or can
+// need their pieces. It reports false unless it is certain that nothing refers to an entry.
+func (r *References) VersionsAround(ctx context.Context, entries []trash.Entry, recovered time.Time) ([]ashlar.Extent, bool) {
+	return r.finder.VersionsAround(ctx, entries, recovered)
 }
 
 // Each calls fn for every row of a key that refers to stripes: of the uploads,

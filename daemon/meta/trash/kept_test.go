@@ -40,7 +40,8 @@ func TestKeptEntriesAreNoFailuresAndDelayNoOthers(t *testing.T) {
 			t.Fatalf("entry %d waits behind those that are kept", i)
 		}
 	}
-	if looks.Load() != kept || b.disks.deleted["lost"] > 0 || b.Stats().Errors > 0 || log.Len() > 0 {
+	const pages = pagesPerPass + 1 // the entries of a key in one page share a look
+	if looks.Load() != pages || b.disks.deleted["lost"] > 0 || b.Stats().Errors > 0 || log.Len() > 0 {
 		t.Fatalf("%d looks at %d entries, deleted %v, %+v, log %q", looks.Load(), kept, b.disks.deleted, b.Stats(), &log)
 	}
 	b.MayFree, b.now = nil, b.now.Add(keptPause)

@@ -60,12 +60,15 @@ type Entry struct {
 	// Replaced, if set, is the gateway's row of the version that had the extents until an overwrite or a
 	// rewrite. Only a recovery reads it.
 	Replaced []byte
+	// Version, if set, is the gateway's id of the version that had the extents. It lets Worker.Cleared do
+	// without the key's history. Releases up to version 6 ignore it, and drop it if they rewrite the row.
+	Version []byte
 }
 
 // Row returns the row that puts the entry on the trash list of the shard that
 // it is written to.
 func Row(e Entry) (meta.Put, error) {
-	m := &trashpb.Row{Format: format, Bucket: e.Bucket[:], Key: []byte(e.Key), Replaced: e.Replaced}
+	m := &trashpb.Row{Format: format, Bucket: e.Bucket[:], Key: []byte(e.Key), Replaced: e.Replaced, Version: e.Version}
 	for _, x := range e.Extents {
 		if x.Table != 0 {
 			m.Format = formatWithTable
@@ -103,7 +106,7 @@ func Decode(row meta.Row) (Entry, error) {
 	if m.Format != format && m.Format != formatWithTable {
 		return Entry{}, ashlar.E(op, subject, ashlar.Invalid, fmt.Errorf("format %d is unknown", m.Format))
 	}
-	e := Entry{Key: string(m.Key), Replaced: m.Replaced, Dropped: time.Unix(0, int64(binary.BigEndian.Uint64(row.Key[1:9]))).UTC()}
+	e := Entry{Key: string(m.Key), Replaced: m.Replaced, Version: m.Version, Dropped: time.Unix(0, int64(binary.BigEndian.Uint64(row.Key[1:9]))).UTC()}
 	if copy(e.Bucket[:], m.Bucket) != len(e.Bucket) || len(m.Bucket) != len(e.Bucket) {
 		return Entry{}, ashlar.E(op, subject, ashlar.Corrupt, fmt.Errorf("bucket id of %d bytes", len(m.Bucket)))
 	}

@@ -29,7 +29,7 @@ func extents(n int, bytes uint64) (list []ashlar.Extent) {
 }
 
 func TestRowRoundTrip(t *testing.T) {
-	e := Entry{Bucket: ashlar.BucketID{1, 2, 3}, Key: "a/b", Extents: extents(3, 1<<40), Dropped: time.Unix(0, 1e18).UTC()}
+	e := Entry{Bucket: ashlar.BucketID{1, 2, 3}, Key: "a/b", Extents: extents(3, 1<<40), Dropped: time.Unix(0, 1e18).UTC(), Version: []byte{7}}
 	put, err := Row(e)
 	if err != nil {
 		t.Fatal(err)
@@ -127,6 +127,14 @@ func newBench(t *testing.T) *bench {
 	}
 	b.init()
 	return b
+}
+
+// round gives the led shards a turn, one after the other, and reports whether one has more to do.
+func (b *bench) round(ctx context.Context) (more bool) {
+	for _, id := range b.follow() {
+		more = b.turn(ctx, id, b.shards[id]) || more
+	}
+	return more
 }
 
 func (b *bench) throw(t *testing.T, shard ashlar.ShardID, key string, age time.Duration, list []ashlar.Extent) {

@@ -2,10 +2,11 @@ package trash
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,13 +22,14 @@ import (
 const (
 	// rowsPerPage is the number of rows that are read, freed and deleted together.
 	rowsPerPage = 64
-	// pagesPerPass bounds the work on one shard before the next one's turn.
+	// pagesPerPass bounds the work on a shard between two checks that it is still led.
 	pagesPerPass = 16
 	// stripesPerCall bounds the stripes of one call of DeleteStripes, but for a
 	// single extent that has more.
 	stripesPerCall = 512
-	// looksMax bounds the questions to the Referee that run at once.
-	looksMax = 8
+	// looksMax bounds the keys that a host checks at once, and looksPerShard those of one shard.
+	looksMax      = 16
+	looksPerShard = looksMax / 2
 	// callsPerSecond bounds the calls of DeleteStripes of one host.
 	callsPerSecond = 500
 	callTimeout    = time.Minute
@@ -53,7 +55,7 @@ type Referee interface {
 
 // Worker deletes the stripes of old trash. Fill in the exported fields before
 // Run; do not change them after. The zero value of none of them but Referee,
-// MayFree, Clock and Log is useful.
+// MayFree, Cleared, Clock and Log is useful.
 type Worker struct {
 	Store   meta.Store
 	Stripes wire.Stripes
@@ -65,6 +67,9 @@ type Worker struct {
 	// MayFree is asked right before an entry is freed. While it fails, the entry stays, and with Busy
 	// that is not counted or logged as a failure. Nil: none stays.
 	MayFree func(ctx context.Context, bucket ashlar.BucketID, key string) error
+	// Cleared is asked first, about entries of one key. True says that neither the Referee nor MayFree
+	// has a reason to keep any of them. Otherwise, or if it is nil, those two decide.
+	Cleared func(ctx context.Context, entries []Entry) bool
 	// Grace is how long an entry lies before it is freed.
 	Grace time.Duration
 	// Clock is time.Now if nil.
@@ -77,7 +82,7 @@ type Worker struct {
 		lagNS                     atomic.Int64
 	}
 	limit  *rate.Limiter
-	looks  chan struct{}                  // one token for each question to the Referee
+	looks  chan struct{}                  // one token for each key that is being checked
 	shards map[ashlar.ShardID]*shardState // touched only by Run's goroutine
 }
 
@@ -96,6 +101,8 @@ type Stats struct {
 
 // shardState is where the worker stands in a shard's list.
 type shardState struct {
+	// busy is set while a goroutine works on the shard. That one owns the fields below.
+	busy atomic.Bool
 	// cursor is where the next pass starts; empty is the front. It moves past
 	// rows that fail, so that one dead disk does not hold up the rest.
 	cursor []byte
@@ -119,13 +126,19 @@ func (w *Worker) Stats() Stats {
 // Run works until ctx ends and then returns its error. It may be called once.
 func (w *Worker) Run(ctx context.Context) error {
 	w.init()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	for {
-		more := w.round(ctx)
-		pause := ashlar.PollPause(ctx, idle)
-		if more {
-			pause = 0
+		for _, id := range w.follow() {
+			if st := w.shards[id]; st.busy.CompareAndSwap(false, true) {
+				wg.Go(func() { // a shard that is slow or has a backlog delays no other
+					defer st.busy.Store(false)
+					for w.turn(ctx, id, st) && slices.Contains(w.Led(), id) {
+					}
+				})
+			}
 		}
-		if err := ashlar.Sleep(ctx, pause); err != nil {
+		if err := ashlar.Sleep(ctx, ashlar.PollPause(ctx, idle)); err != nil {
 			return err
 		}
 	}
@@ -143,51 +156,48 @@ func (w *Worker) init() {
 	w.shards = map[ashlar.ShardID]*shardState{}
 }
 
-// round gives every led shard one pass and reports whether one has more to do.
-func (w *Worker) round(ctx context.Context) (more bool) {
-	led := map[ashlar.ShardID]bool{}
-	for _, id := range w.Led() {
-		led[id] = true
-		st := w.shards[id]
-		if st == nil {
-			st = &shardState{}
-			w.shards[id] = st
-		}
-		if ctx.Err() != nil {
-			continue
-		}
-		if !st.retryAt.IsZero() && st.untried != nil {
-			fresh := shardState{cursor: st.untried, untried: st.untried}
-			left, _, _ := w.pass(ctx, id, &fresh) // what fails is retried, and logged, below
-			st.untried, more = fresh.untried, more || left
-		}
-		if w.Clock().Before(st.retryAt) {
-			continue
-		}
-		left, failed, err := w.pass(ctx, id, st)
-		if failed == 0 && err == nil {
-			st.failures = 0
-			switch {
-			case left:
-				more = true
-			case st.kept:
-				st.kept, st.retryAt = false, w.Clock().Add(keptPause)
-			default:
-				st.retryAt = time.Time{}
-			}
-			continue
-		}
-		pause := ashlar.Backoff{Min: backoffMin, Max: backoffMax}.Pause(st.failures)
-		st.failures, st.retryAt = st.failures+1, w.Clock().Add(pause)
-		if ctx.Err() == nil {
-			w.Log.Warn("trash: some entries could not be freed, will retry", "shard", uint32(id),
-				"entries", failed, "after", pause, "error", err)
-		}
+// follow returns the shards that are led now. It gives each a state, and forgets the others.
+func (w *Worker) follow() []ashlar.ShardID {
+	led := w.Led()
+	states := make(map[ashlar.ShardID]*shardState, len(led))
+	for _, id := range led {
+		states[id] = cmp.Or(w.shards[id], &shardState{})
 	}
-	for id := range w.shards {
-		if !led[id] {
-			delete(w.shards, id)
+	w.shards = states
+	return led
+}
+
+// turn gives a shard one pass and reports whether it has more to do.
+func (w *Worker) turn(ctx context.Context, id ashlar.ShardID, st *shardState) (more bool) {
+	if ctx.Err() != nil {
+		return false
+	}
+	if !st.retryAt.IsZero() && st.untried != nil {
+		fresh := shardState{cursor: st.untried, untried: st.untried}
+		more, _, _ = w.pass(ctx, id, &fresh) // what fails is retried, and logged, below
+		st.untried = fresh.untried
+	}
+	if w.Clock().Before(st.retryAt) {
+		return more
+	}
+	left, failed, err := w.pass(ctx, id, st)
+	if failed == 0 && err == nil {
+		st.failures = 0
+		switch {
+		case left:
+			more = true
+		case st.kept:
+			st.kept, st.retryAt = false, w.Clock().Add(keptPause)
+		default:
+			st.retryAt = time.Time{}
 		}
+		return more
+	}
+	pause := ashlar.Backoff{Min: backoffMin, Max: backoffMax}.Pause(st.failures)
+	st.failures, st.retryAt = st.failures+1, w.Clock().Add(pause)
+	if ctx.Err() == nil {
+		w.Log.Warn("trash: some entries could not be freed, will retry", "shard", uint32(id),
+			"entries", failed, "after", pause, "error", err)
 	}
 	return more
 }
@@ -249,18 +259,9 @@ func (w *Worker) scanner(id ashlar.ShardID) meta.Scanner {
 func (w *Worker) free(ctx context.Context, id ashlar.ShardID, rows []meta.Row) (failed int, kept bool, err error) {
 	txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID())}
 	var done []Entry
-	results := make([]struct {
-		e    Entry
-		rest []ashlar.Extent
-		err  error
-	}, len(rows))
-	var wg sync.WaitGroup
-	for i, row := range rows { // all at once, so that their tombstones share flushes
-		wg.Go(func() { results[i].e, results[i].rest, results[i].err = w.freeRow(ctx, row) })
-	}
-	wg.Wait()
+	results := w.freeRows(ctx, rows)
 	for i, row := range rows {
-		e, rest, rowErr := results[i].e, results[i].rest, results[i].err
+		e, rest, rowErr := results[i].Entry, results[i].rest, results[i].err
 		if rowErr == errKept {
 			kept = true
 			continue
@@ -294,70 +295,6 @@ func (w *Worker) free(ctx context.Context, id ashlar.ShardID, rows []meta.Row) (
 	}
 	w.count(done)
 	return failed, kept, err
-}
-
-// freeRow deletes the stripes of one row, a bounded number at a time. On an
-// error it returns what is left.
-func (w *Worker) freeRow(ctx context.Context, row meta.Row) (e Entry, rest []ashlar.Extent, err error) {
-	e, err = Decode(row)
-	if err != nil {
-		return e, nil, err
-	}
-	rest = e.Extents
-	if err := w.look(ctx, e); err != nil {
-		return e, rest, err
-	}
-	var kept []ashlar.Extent
-	for len(rest) > 0 {
-		n := batch(rest)
-		if err := w.limit.Wait(ctx); err != nil {
-			return e, append(kept, rest...), err
-		}
-		switch failure := w.deleteStripes(ctx, e, rest[:n]); {
-		case ashlar.Is(failure, ashlar.Unavailable): // some disk is; the others free their pieces
-			kept, err = append(kept, rest[:n]...), failure
-		case failure != nil:
-			return e, append(kept, rest...), failure
-		}
-		rest = rest[n:]
-	}
-	return e, kept, err
-}
-
-// look fails if an entry must stay. It asks once for the entry, not for each batch: MayFree may look
-// up every piece of the key.
-func (w *Worker) look(ctx context.Context, e Entry) error {
-	w.looks <- struct{}{}
-	defer func() { <-w.looks }()
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	if err := w.unreferenced(ctx, e); err != nil || w.MayFree == nil {
-		return err
-	}
-	err := w.MayFree(ctx, e.Bucket, e.Key)
-	if ashlar.Is(err, ashlar.Busy) {
-		return errKept
-	}
-	return err
-}
-
-// unreferenced fails if something refers to an entry.
-func (w *Worker) unreferenced(ctx context.Context, e Entry) error {
-	if w.Referee == nil {
-		return nil
-	}
-	refers, err := w.Referee.Refers(ctx, e.Bucket, e.Key, e.Extents)
-	if err != nil {
-		return err
-	}
-	for i, live := range refers {
-		if live {
-			w.stats.held.Add(1)
-			return ashlar.E("trash: free", fmt.Sprintf("bucket=%v key=%q write=%x", e.Bucket, e.Key, uint64(e.Extents[i].Write)),
-				ashlar.Exists, errors.New("it is on the trash list and something refers to it; it is kept"))
-		}
-	}
-	return nil
 }
 
 func (w *Worker) deleteStripes(ctx context.Context, e Entry, extents []ashlar.Extent) error {

@@ -31,6 +31,7 @@ type Row struct {
 	Key           []byte                 `protobuf:"bytes,3,opt,name=key,proto3" json:"key,omitempty"`
 	Extents       []*Extent              `protobuf:"bytes,4,rep,name=extents,proto3" json:"extents,omitempty"`
 	Replaced      []byte                 `protobuf:"bytes,5,opt,name=replaced,proto3" json:"replaced,omitempty"` // optional: see Entry.Replaced
+	Version       []byte                 `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`   // optional: see Entry.Version
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -96,6 +97,13 @@ func (x *Row) GetExtents() []*Extent {
 func (x *Row) GetReplaced() []byte {
 	if x != nil {
 		return x.Replaced
+	}
+	return nil
+}
+
+func (x *Row) GetVersion() []byte {
+	if x != nil {
+		return x.Version
 	}
 	return nil
 }
@@ -220,13 +228,14 @@ var File_daemon_meta_trash_trash_proto protoreflect.FileDescriptor
 
 const file_daemon_meta_trash_trash_proto_rawDesc = "" +
 	"\n" +
-	"\x1ddaemon/meta/trash/trash.proto\x12\fashlar.trash\"\x93\x01\n" +
+	"\x1ddaemon/meta/trash/trash.proto\x12\fashlar.trash\"\xad\x01\n" +
 	"\x03Row\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
 	"\x06bucket\x18\x02 \x01(\fR\x06bucket\x12\x10\n" +
 	"\x03key\x18\x03 \x01(\fR\x03key\x12.\n" +
 	"\aextents\x18\x04 \x03(\v2\x14.ashlar.trash.ExtentR\aextents\x12\x1a\n" +
-	"\breplaced\x18\x05 \x01(\fR\breplaced\"\x82\x02\n" +
+	"\breplaced\x18\x05 \x01(\fR\breplaced\x12\x18\n" +
+	"\aversion\x18\x06 \x01(\fR\aversion\"\x82\x02\n" +
 	"\x06Extent\x12\x14\n" +
 	"\x05write\x18\x01 \x01(\x06R\x05write\x12\x12\n" +
 	"\x04part\x18\x02 \x01(\rR\x04part\x12\x14\n" +

@@ -159,7 +159,7 @@ func (ch *Change) drop(c Version, replaced []byte) error {
 	if c.Row != nil && len(c.Row.Manifest) > 0 {
 		ch.Deletes = append(ch.Deletes, ch.Partition.Manifest(c.Row.Manifest))
 	}
-	return metadb.TrashReplaced(&ch.Txn, ch.Partition, ch.Key, c.Extents, ch.At, replaced)
+	return metadb.TrashVersion(&ch.Txn, ch.Partition, ch.Key, c.Row.GetVersion(), c.Extents, ch.At, replaced)
 }
 
 // CheckLock says whether a version with this lock may be deleted.

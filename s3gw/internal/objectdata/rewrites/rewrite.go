@@ -323,5 +323,5 @@ func (s *Service) switchRow(ctx context.Context, ch *keytxn.Change, w *Swap) err
 		}
 	}
 	originals, _ := w.originals()
-	return errors.Join(metadb.TrashReplaced(&ch.Txn, ch.Partition, ch.Key, originals, ch.At, now.Describe()), ch.ReplaceContent(at, m, next))
+	return errors.Join(metadb.TrashVersion(&ch.Txn, ch.Partition, ch.Key, m.Version, originals, ch.At, now.Describe()), ch.ReplaceContent(at, m, next))
 }

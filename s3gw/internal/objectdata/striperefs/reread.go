@@ -103,7 +103,7 @@ func (r *Finder) under(ctx context.Context, key []byte, id ashlar.BucketID) (*ca
 }
 
 // get returns nil if there is no such row.
-func (r *Finder) get(ctx context.Context, shard ashlar.ShardID, key []byte) (*meta.Row, error) {
+func (r Reader) get(ctx context.Context, shard ashlar.ShardID, key []byte) (*meta.Row, error) {
 	rw, err := r.Meta.Get(ctx, shard, key)
 	if ashlar.Is(err, ashlar.NotFound) {
 		return nil, nil

@@ -139,50 +139,55 @@ func (r Reader) partsOf(ctx context.Context, pt metadb.Partition, id row.Version
 // covered or uncovered meanwhile moves within the first page. The key is that of parts.
 func (r Reader) versions(ctx context.Context, pt metadb.Partition, bucket string, of []byte, fn func(Reference)) error {
 	return r.Scan(ctx, pt.Shard, append(pt.Header(row.KindObject), of...), func(rw meta.Row) error {
-		key, rest, _ := row.UserKey(rw.Key)
-		m, err := rowconv.DecodeObject(&rw)
+		return r.seeVersion(ctx, pt, bucket, rw, of == nil, fn)
+	})
+}
+
+// seeVersion calls fn if an object row refers to stripes. Walking says that the rows of all keys are being read.
+func (r Reader) seeVersion(ctx context.Context, pt metadb.Partition, bucket string, rw meta.Row, walking bool, fn func(Reference)) error {
+	key, rest, _ := row.UserKey(rw.Key)
+	m, err := rowconv.DecodeObject(&rw)
+	if err != nil {
+		return err
+	}
+	columns := m.Extents
+	if len(m.Manifest) > 0 {
+		call, cancel := metadb.Bounded(ctx, metadb.ReadTimeout)
+		mr, err := r.Meta.Get(call, pt.Shard, pt.Manifest(m.Manifest))
+		cancel()
+		if ashlar.Is(err, ashlar.NotFound) && walking {
+			// Its version was deleted meanwhile, or rewritten, which may keep some extents.
+			return r.versions(ctx, pt, bucket, append([]byte(key), 0), func(ref Reference) {
+				if ref.Version == row.VersionID(m.Version).String() {
+					fn(ref)
+				}
+			})
+		}
+		if ashlar.Is(err, ashlar.NotFound) {
+			// It went with its version, between the two reads: look again.
+			err = ashlar.E("store: references", fmt.Sprintf("key=%q", key), ashlar.Busy, errors.New("a version was deleted meanwhile"))
+		}
+		var man row.Manifest
+		if err == nil {
+			err = row.Decode(mr.Key, mr.Value, &man)
+		}
 		if err != nil {
 			return err
 		}
-		columns := m.Extents
-		if len(m.Manifest) > 0 {
-			call, cancel := metadb.Bounded(ctx, metadb.ReadTimeout)
-			mr, err := r.Meta.Get(call, pt.Shard, pt.Manifest(m.Manifest))
-			cancel()
-			if ashlar.Is(err, ashlar.NotFound) && of == nil {
-				// Its version was deleted meanwhile, or rewritten, which may keep some extents.
-				return r.versions(ctx, pt, bucket, append([]byte(key), 0), func(ref Reference) {
-					if ref.Version == row.VersionID(m.Version).String() {
-						fn(ref)
-					}
-				})
-			}
-			if ashlar.Is(err, ashlar.NotFound) {
-				// It went with its version, between the two reads: look again.
-				err = ashlar.E("store: references", fmt.Sprintf("key=%q", key), ashlar.Busy, errors.New("a version was deleted meanwhile"))
-			}
-			var man row.Manifest
-			if err == nil {
-				err = row.Decode(mr.Key, mr.Value, &man)
-			}
-			if err != nil {
-				return err
-			}
-			columns = man.Extents
-		}
-		extents, err := columns.List()
-		if err != nil || len(extents) == 0 {
-			return err
-		}
-		what := "older version"
-		if len(rest) == 1 && rest[0] == 0 {
-			what = "current version"
-		}
-		var v row.VersionID
-		copy(v[:], m.Version)
-		fn(Reference{What: what, Bucket: bucket, Key: key, Version: v.String(), Extents: extents})
-		return nil
-	})
+		columns = man.Extents
+	}
+	extents, err := columns.List()
+	if err != nil || len(extents) == 0 {
+		return err
+	}
+	what := "older version"
+	if len(rest) == 1 && rest[0] == 0 {
+		what = "current version"
+	}
+	var v row.VersionID
+	copy(v[:], m.Version)
+	fn(Reference{What: what, Bucket: bucket, Key: key, Version: v.String(), Extents: extents})
+	return nil
 }
 
 func (r Reader) scanner(shard ashlar.ShardID) meta.Scanner {
