@@ -88,7 +88,7 @@ func (s *slot) report() (r client.Disk, known bool) {
 		s.last = client.Disk{
 			ID: s.id, CapacityBytes: steadyCapacity(s.last.CapacityBytes, usage), UsedBytes: uint64(usage.Used),
 			FreeSegments: uint32(usage.SegmentsFree), Pieces: uint64(usage.Records), Content: contentOf(s.wal),
-			Room:  placehealth.DiskRoom{Segments: uint32(usage.SegmentsWritable), SegmentBytes: uint64(usage.SegmentRoom), OpenBytes: uint64(usage.OpenRoom)},
+			Room:  placehealth.DiskRoom{Segments: uint32(usage.SegmentsWritable + usage.SegmentsDeferred), SegmentBytes: uint64(usage.SegmentRoom), OpenBytes: uint64(usage.OpenRoom)},
 			Smart: s.smart, Latency: s.latency.mean, Sequence: s.wal.Sequence(),
 		}
 	}

@@ -24,7 +24,7 @@ var (
 	infoDesc      = metrics.Gauge("ashlar_disk_info", "Always 1; the labels identify the device.", "host", "disk", "device", "serial")
 	capacityDesc  = metrics.Gauge("ashlar_disk_capacity_bytes", "Capacity of the disk for records.", "host", "disk")
 	usedDesc      = metrics.Gauge("ashlar_disk_used_bytes", "Bytes in use on the disk.", "host", "disk")
-	writableDesc  = metrics.Gauge("ashlar_disk_writable_bytes", "Free bytes on the disk. The space of deleted data counts as free only after compaction.", "host", "disk")
+	writableDesc  = metrics.Gauge("ashlar_disk_writable_bytes", "Free bytes on the disk, including deleted data that compaction frees before writes need its space.", "host", "disk")
 	displacedDesc = metrics.Gauge("ashlar_disk_displaced_bytes", "Bytes on the disk that belong on others and are not there yet.", "host", "disk")
 	ioDesc        = metrics.Histogram("ashlar_disk_io_seconds", "Latency of successful reads, writes and flushes.", "host", "disk", "op")
 	ioBytesDesc   = metrics.Counter("ashlar_disk_io_bytes_total", "Bytes read from and written to the disk.", "host", "disk", "op")

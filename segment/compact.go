@@ -17,11 +17,13 @@ import (
 // current records occupy.
 const (
 	compactEvery = 5 * time.Second // and whenever something is sealed or missing
-	// A segment at or below this is always worth copying.
-	utilizationCheap = 0.5
+	// A segment at or below this is always worth copying: that writes a third of what it frees.
+	utilizationCheap = 0.25
+	// One at or below this is worth copying while space is wanted (demand.go).
+	utilizationWanted = 0.5
 	// Above this nothing is gained by copying.
 	utilizationMax = 0.98
-	// More dead space than this share of the log is not tolerated.
+	// More dead space than this share of the log is not tolerated while space is wanted.
 	deadShareMax = 0.10
 	// With fewer free segments than the reserve and this share, space is
 	// short: compaction is not paced and takes the emptiest segment first.
@@ -42,6 +44,7 @@ type compactor struct {
 	late          []row          // originals whose copies may be written although their move has failed
 	searches      map[int]search // that the index has yet to note
 	damagedCopies int            // that readBack has found
+	peak          peak
 }
 
 func (c *compactor) init(l *Log) { c.log, c.kick = l, make(chan struct{}, 1) }
@@ -88,7 +91,7 @@ func (c *compactor) run() {
 	}
 }
 
-// Compact gives back all space that the rules above want back, unpaced, and
+// Compact works by the rules above as if space were wanted, unpaced, and
 // returns when nothing is left to do. Kinds: Unavailable (fenced, closed,
 // deadline), Full (not one segment is left to copy to).
 func (l *Log) Compact(ctx context.Context) error {
@@ -125,7 +128,7 @@ func (c *compactor) stepLocked(ctx context.Context, paced bool) (bool, error) {
 		return false, err
 	}
 	l.measureSpace(true)
-	i, empty := c.pick()
+	i, empty := c.pick(c.wantsSpace() || !paced) // whoever waits for a step wants space
 	due := c.dueRetest()
 	damaged, owner := c.pickDamaged()
 	switch {
@@ -161,19 +164,20 @@ func (c *compactor) short() bool {
 }
 
 // pick chooses the next segment. Remnants give way only in a full log, where they would prevent their own repair.
-func (c *compactor) pick() (segment int, empty bool) {
+func (c *compactor) pick(wanted bool) (segment int, empty bool) {
 	l := c.log
 	held := l.segmentsWithRemnants()
-	segment, empty = c.pickExcept(held)
+	segment, empty = c.pickExcept(held, wanted)
 	if segment < 0 && len(held) > 0 && l.freeSegments() <= l.reserve() {
-		return c.pickExcept(nil)
+		return c.pickExcept(nil, wanted)
 	}
 	return segment, empty
 }
 
 // pickExcept chooses a segment: an empty one at once, else the one with the best
 // ratio of benefit to cost, (1-u)·age/(1+u), or the emptiest when space is short.
-func (c *compactor) pickExcept(held map[int]bool) (segment int, empty bool) {
+// Unless space is wanted, it takes only a cheap one.
+func (c *compactor) pickExcept(held map[int]bool, wanted bool) (segment int, empty bool) {
 	l := c.log
 	short, room := c.short(), l.segBytes-l.overhead()
 	// A move that is split between two segments pads one more batch, so it must save more than that.
@@ -195,7 +199,7 @@ func (c *compactor) pickExcept(held map[int]bool) (segment int, empty bool) {
 		dead += room - live
 		util := float64(live) / float64(room)
 		gain := l.gain(s)
-		if !l.movable(s) || util > utilizationMax || gain <= 0 {
+		if !l.movable(s) || util > utilizationMax || gain <= 0 || !wanted && util > utilizationCheap {
 			continue
 		}
 		if scarce && s.marked(markBadBlock) { // it may stay in quarantine, and deletes need the last segments
@@ -214,9 +218,9 @@ func (c *compactor) pickExcept(held map[int]bool) (segment int, empty bool) {
 			best, bestScore, bestUtil = i, score, util
 		}
 	}
-	wanted := bestUtil <= utilizationCheap || short && dead > room ||
+	worthwhile := bestUtil <= utilizationWanted || short && dead > room ||
 		float64(dead) > deadShareMax*float64(int64(len(l.table))*room)
-	if best < 0 || !wanted {
+	if best < 0 || !worthwhile {
 		return -1, false
 	}
 	return best, false

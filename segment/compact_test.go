@@ -61,7 +61,7 @@ func TestWhichSegmentIsCompacted(t *testing.T) {
 		for _, live := range c.live {
 			l.seal(live, full)
 		}
-		if got, empty := l.compact.pick(); got != c.want || empty != (got >= 0 && c.live[got] == 0) {
+		if got, empty := l.compact.pick(true); got != c.want || empty != (got >= 0 && c.live[got] == 0) {
 			t.Errorf("%s: segment %d, empty %t", name, got, empty)
 		}
 	}
@@ -76,7 +76,7 @@ func TestWhichSegmentIsCompacted(t *testing.T) {
 		for range 5 {
 			add(l)
 		}
-		if got, _ := l.compact.pick(); got != none {
+		if got, _ := l.compact.pick(true); got != none {
 			t.Errorf("%s: segment %d", name, got)
 		}
 	}
@@ -126,14 +126,15 @@ func TestWhoMayUseTheReserve(t *testing.T) {
 	}
 }
 
-// compacting returns a log that compacts by itself, with a sealed segment of six records.
+// compacting returns a log that compacts by itself, with a sealed segment of six records. The last two are
+// cheap to copy.
 func compacting(t *testing.T, bytesPerSecond int64) (*disk, []*Record) {
 	d := newDisk(t)
 	d.opt.CompactBytesPerSecond = bytesPerSecond
 	d.reopen()
 	var all []*Record
-	for key := range uint8(7) {
-		all = append(all, d.put(key, 1, 9000))
+	for key, bytes := range []int{10_000, 10_000, 10_000, 10_000, 7000, 7000, 10_000} {
+		all = append(all, d.put(uint8(key), 1, bytes))
 	}
 	synctest.Wait()
 	return d, all[:6]
@@ -152,8 +153,8 @@ func TestCompactionRunsNowAndThenAtItsPace(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		const rate = 1000
 		d, all := compacting(t, rate)
-		bytes := d.log.Usage().Used / 7 * 2
 		d.drop(all[:4]...)
+		bytes := d.log.table[0].live.Load()
 		d.wantFreed("before its pause has ended", compactEvery+time.Duration(bytes)*time.Second/rate-time.Millisecond, 0)
 		d.wantFreed("after it", 2*time.Millisecond, 1)
 		if got := d.log.Stats().BytesCompacted; got != uint64(bytes) {

@@ -373,7 +373,9 @@ func TestAfterAFailureTheCompactorWaitsForItsNextTurn(t *testing.T) {
 		d, all := newCramped(t, 10)
 		d.drop(all[0], all[1], all[3], all[4])
 		d.failReadsAt(d.place(all[2])+1000, d.place(all[5])+1000)
-		d.opt.CompactBytesPerSecond = 0
+		file := &sparseFile{} // which wants the space of deletes back
+		file.free.Store(ashlar.GiB)
+		d.opt.CompactBytesPerSecond, d.opt.Space = 0, file
 		d.log.Close()
 		log := listen(&d.opt)
 		d.reopen()

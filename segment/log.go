@@ -341,6 +341,9 @@ func (l *Log) Usage() Usage {
 	if l.opt.Space != nil {
 		l.limitUsage(&u)
 	}
+	if u.SegmentsWritable > 0 { // otherwise compaction defers nothing, and has fallen behind or cannot work
+		u.SegmentsDeferred = l.deferredSegments()
+	}
 	return u
 }
 

@@ -178,7 +178,7 @@ func TestAHalfEmptySegmentIsMovedEvenIfNothingInItIsDead(t *testing.T) {
 		s := l.seal(1, 0)
 		s.live.Add(l.gain(s) - gain)
 		s.end.Store(uint32(l.packed(s)))
-		if got, _ := l.compact.pick(); got != want {
+		if got, _ := l.compact.pick(true); got != want {
 			t.Errorf("with a gain of %d: segment %d", gain, got)
 		}
 	}

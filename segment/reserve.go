@@ -171,7 +171,7 @@ func (c *compactor) reclaim(freed uint64, bytes int64, isDelete bool) bool {
 		return true
 	}
 	if l.reserveLost.Load() && l.freeSegments() == 0 && len(c.retests) > 0 { // undo would read every footer again
-		if _, empty := c.pick(); !empty {
+		if _, empty := c.pick(true); !empty {
 			return false
 		}
 	}

@@ -128,6 +128,8 @@ type Usage struct {
 	SegmentsWritable int
 	SegmentBytes     int64
 	SegmentRoom      int64
+	// SegmentsDeferred are not free yet, but compaction frees them before pieces run out of writable ones.
+	SegmentsDeferred int
 	// OpenRoom is what the open segments have left.
 	OpenRoom int64
 	// RecordDataMax is the longest Record.Data that is not Invalid, whatever its key.

@@ -24,7 +24,7 @@ const (
 // DiskRoom is what a disk can still take, as its host says. The host did not say if
 // SegmentBytes is zero.
 type DiskRoom struct {
-	// Segments are free and may be taken by pieces; SegmentBytes of records fit each.
+	// Segments may be taken by pieces: they are free, or will be in time. SegmentBytes of records fit each.
 	Segments     uint32
 	SegmentBytes uint64
 	// OpenBytes are left in the segments that are being written.
