@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"ashlar"
@@ -173,6 +174,23 @@ func describeOther(ctx context.Context, m *topology.Map, dial func(ashlar.HostID
 		}
 	}
 	return wire.Piece{}, damage
+}
+
+// trashBacklog returns the oldest backlog of the led shards, in whole seconds.
+func (h *Host) trashBacklog() (report health.TrashBacklog) {
+	w := h.trash.Load()
+	if w == nil {
+		return report
+	}
+	b, found := w.Behind()
+	if !found || time.Since(b.Since) < time.Second {
+		return report
+	}
+	report.Shard, report.For = b.Shard, time.Since(b.Since).Truncate(time.Second)
+	if b.Err != nil {
+		report.Error = strings.ToValidUTF8(b.Err.Error(), "?") // a heartbeat with other bytes cannot be sent
+	}
+	return report
 }
 
 // reportGarbage writes what was freed and found to the metadata until run ends.

@@ -127,6 +127,7 @@ type Host struct {
 	coord     *stripe.Coordinator
 	serving   atomic.Pointer[stripe.Coordinator] // coord once assembled, for repair
 	repairs   atomic.Pointer[repair.Queue]       // nil until assembled; the heartbeat reads it
+	trash     atomic.Pointer[trash.Worker]       // likewise
 	shards    *replica.Host
 	state     *statedir.Dir
 	moment    *moments.Run
@@ -372,7 +373,7 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 				r.UnreadableIDs, r.RepairCheckEpoch = st.UnreadableIDs, st.CheckEpoch
 			}
 			r.Moves, r.Check, r.Keys = h.moves(), h.checks(), h.reportKeys()
-			r.StateDir, r.Lagging = h.state.Usage(), h.registry.Lagging()
+			r.StateDir, r.Lagging, r.Trash = h.state.Usage(), h.registry.Lagging(), h.trashBacklog()
 			if shards := h.metadata.Load(); shards != nil {
 				reportShards(&r, shards)
 				h.reportJournals(r.Shards)
@@ -510,6 +511,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	}
 	h.wg.Go(func() { h.orphans.Run(run) })
 	h.wg.Go(func() { h.reportGarbage(run, worker) })
+	h.trash.Store(worker)
 	h.wg.Go(func() { worker.Run(run) })
 	return nil
 }

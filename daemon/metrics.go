@@ -53,6 +53,7 @@ var (
 	readsDesc      = metrics.Gauge("ashlar_reads_under_way", "Downloads in flight through the host.", "host")
 	cachedDesc     = metrics.Counter("ashlar_read_cache_served_bytes_total", "Bytes that the host served from its read cache.", "host")
 	ledDesc        = metrics.Gauge("ashlar_metadata_shards_led", "Metadata shards that the host leads.", "host")
+	trashLagDesc   = metrics.Gauge("ashlar_trash_backlog_seconds", "Time since the due trash was last freed completely, of the shards that the host leads. 0 without a backlog.", "host")
 	journalLagDesc = metrics.Gauge("ashlar_metadata_journal_lag_seconds", "Age of the oldest change that the journal on the data disks lacks, of the shards that the host leads.", "host")
 	stateSizeDesc  = metrics.Gauge("ashlar_state_dir_size_bytes", "Size of the volume of the state directory.", "host")
 	stateFreeDesc  = metrics.Gauge("ashlar_state_dir_free_bytes", "Free bytes on the volume of the state directory.", "host")
@@ -71,7 +72,7 @@ type collector struct{ h *Host }
 func (collector) Describe(ch chan<- *prometheus.Desc) {
 	metrics.Describe(ch, stateDesc, infoDesc, capacityDesc, usedDesc, writableDesc, displacedDesc, ioDesc, ioBytesDesc, seeksDesc, labelDesc, ioErrorsDesc, corruptDesc,
 		lostDesc, scrubbedDesc, oldestDesc, badDesc, heatDesc, wearDesc, sectorsDesc, queuedDesc, repairedDesc, repairBadDesc, movedDesc,
-		movesLeftDesc, stalledDesc, uploadsDesc, readsDesc, cachedDesc, ledDesc, journalLagDesc, stateSizeDesc, stateFreeDesc, stateLeastDesc)
+		movesLeftDesc, stalledDesc, uploadsDesc, readsDesc, cachedDesc, ledDesc, journalLagDesc, trashLagDesc, stateSizeDesc, stateFreeDesc, stateLeastDesc)
 }
 
 // Collect implements prometheus.Collector.
@@ -97,6 +98,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		lag = max(lag, s.Journal.Lag)
 	}
 	journalLagDesc.Send(ch, lag.Seconds(), name)
+	trashLagDesc.Send(ch, told.Trash.For.Seconds(), name)
 	queuedDesc.Send(ch, float64(told.RepairPieces), name)
 	movedDesc.Send(ch, float64(told.Moves.Done), name)
 	movesLeftDesc.Send(ch, float64(told.Moves.Left), name)

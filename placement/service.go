@@ -296,6 +296,7 @@ func fromWire(req *wire.HeartbeatRequest) (state.Heartbeat, error) {
 		Unreadable: req.GetUnreadableStripes(), UnreadableObjects: req.GetUnreadableObjects(),
 		UnusedDevices: req.GetUnusedDevices(),
 		StateDir:      health.Volume{Size: req.GetStateSize(), Free: req.GetStateFree(), Reserve: req.GetStateReserve()},
+		Trash:         health.TrashBacklog{Shard: ashlar.ShardID(req.GetTrashShard()), For: time.Duration(req.GetTrashBacklogSeconds()) * time.Second, Error: req.GetTrashError()},
 		Ahead:         wire.Ahead(req.GetClockUnixNanos(), time.Now()),
 		Moves:         wire.ToMoves(req.GetMoves()),
 		Service:       wire.ToService(req.GetService()),

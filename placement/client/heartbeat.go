@@ -85,6 +85,8 @@ type Report struct {
 	UnusedDevices []string
 	// StateDir is the volume that the host keeps its own files on.
 	StateDir health.Volume
+	// Trash is the oldest backlog of the shards that it leads.
+	Trash health.TrashBacklog
 	// Lagging hosts did not answer most of this one's last calls in time.
 	Lagging []ashlar.HostID
 	// Checked is the epoch up to which the roll call owes nothing; 0: there is none.
@@ -261,6 +263,7 @@ func (b *beat) request(r Report, full bool) *wire.HeartbeatRequest {
 		CheckedEpoch: uint64(r.Checked), RepairSurvives: wire.FromSurvival(r.RepairSurvives),
 		UnreadableStripes: r.UnreadableStripes, UnreadableObjects: r.UnreadableObjects, UnusedDevices: r.UnusedDevices,
 		StateSize: r.StateDir.Size, StateFree: r.StateDir.Free, StateReserve: r.StateDir.Reserve, ClockUnixNanos: time.Now().UnixNano(),
+		TrashShard: uint32(r.Trash.Shard), TrashBacklogSeconds: uint32(r.Trash.For / time.Second), TrashError: r.Trash.Error,
 		Moves: wire.FromMoves(r.Moves), Service: b.c.describe(), Number: b.number,
 		UnreadableIds: r.UnreadableIDs, Check: wire.FromCheck(r.Check), ShardsHeld: uint32(r.ShardsHeld), ReplicasBelow: uint64(r.ReplicasBelow),
 		Comparing: r.Comparing, Keys: wire.FromDiskKeys(r.Keys),

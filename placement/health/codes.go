@@ -72,6 +72,7 @@ const (
 	ServiceTooOld = "SERVICE_TOO_OLD"
 	JobFailing    = "JOB_FAILING"
 	CheckStalled  = "CHECK_STALLED"
+	TrashBehind   = "TRASH_BEHIND"
 
 	ShardsMissing     = "SHARDS_MISSING"
 	KeyringMismatch   = "KEYRING_MISMATCH"
@@ -166,6 +167,7 @@ func Names() []string {
 		HTTPSCertificateEnds,
 		NearFull,
 		StateDirNearFull,
+		TrashBehind,
 		DiskFull,
 		ScrubOverdue,
 		ScrubPaused,
@@ -231,6 +233,7 @@ func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared sharing, lin
 	r.partitions()
 	r.checks()
 	r.jobs()
+	r.trash()
 	r.provisioning()
 	r.sites()
 	r.queues()

@@ -296,6 +296,9 @@ type HostFacts struct {
 	StateDir Volume
 	Ahead    time.Duration
 	Lags     bool
+	// StateDirGrowth is zero unless that volume will soon be full at its present rate.
+	StateDirGrowth Growth
+	Trash          TrashBacklog
 }
 
 // Device is one that a host was told to use and cannot: Why begins with its path.

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// stateDirPercent in use of the volume of a host's state directory raises
+	// stateDirPercent in use of the volume of a host's state directory, without its reserve, raises
 	// STATE_DIR_NEARFULL.
 	stateDirPercent = 85
 	// skewMax is how far a clock may be from the others. S3 rejects requests from 15 minutes on; a
@@ -26,7 +26,7 @@ type Volume struct{ Size, Free, Reserve uint64 }
 func (v Volume) Full() bool { return v.Free < v.Reserve }
 
 func (v Volume) near() bool {
-	return v.Size > 0 && (v.Size-v.Free)/100 >= v.Size/100*stateDirPercent/100
+	return v.Size > 0 && (v.Size-v.Free)/100 >= (v.Size-v.Reserve)/100*stateDirPercent/100
 }
 
 // each raises a code for the first hosts of a list, and one line for the rest.
@@ -89,14 +89,14 @@ func (r *raiser) fullVolumes() {
 func (r *raiser) nearlyFullVolumes() {
 	var near []HostFacts
 	for _, h := range r.f.Hosts {
-		if !h.StateDir.Full() && h.StateDir.near() {
+		if !h.StateDir.Full() && (h.StateDir.near() || h.StateDirGrowth.BytesPerDay > 0) {
 			near = append(near, h)
 		}
 	}
 	each(r, StateDirNearFull, near, func(h HostFacts) {
 		r.add(StateDirNearFull, h.Name, "enlarge the volume of /var/lib/ashlar on "+h.Name,
-			"The volume of %s's state directory has %s free of %s. Below %s new metadata is rejected.",
-			h.Name, Size(h.StateDir.Free), Size(h.StateDir.Size), Size(h.StateDir.Reserve))
+			"The volume of %s's state directory has %s free of %s. Below %s new metadata is rejected.%s",
+			h.Name, Size(h.StateDir.Free), Size(h.StateDir.Size), Size(h.StateDir.Reserve), h.StateDirGrowth.forecast(h.StateDir))
 	})
 }
 

@@ -81,7 +81,7 @@ func (h *History) Measure(now time.Time, st *Status) bool {
 	at, _ := slices.BinarySearchFunc(h.Samples, now, func(s Sample, t time.Time) int { return s.At.Compare(t) })
 	h.Samples = slices.Insert(h.Samples, at, st.sample(now))
 	if len(h.Samples) > samplesMax {
-		i := leastMissed(h.Samples, now)
+		i := leastMissed(h.Samples, now, sampleEvery)
 		h.Samples = slices.Delete(h.Samples, i, i+1)
 	}
 	return true
@@ -109,13 +109,13 @@ func (s Sample) shown(now time.Time) bool { return !s.At.After(now) && now.Sub(s
 
 // leastMissed chooses the sample to forget: one that is not shown, or the one whose gap would
 // be the smallest for its age.
-func leastMissed(all []Sample, now time.Time) int {
+func leastMissed(all []Sample, now time.Time, every time.Duration) int {
 	if i := slices.IndexFunc(all, func(s Sample) bool { return !s.shown(now) }); i >= 0 {
 		return i
 	}
 	at, least := 0, math.Inf(1)
 	for i := 1; i < len(all)-1; i++ {
-		gap := float64(all[i+1].At.Sub(all[i-1].At)) / float64(now.Sub(all[i].At)+sampleEvery)
+		gap := float64(all[i+1].At.Sub(all[i-1].At)) / float64(now.Sub(all[i].At)+every)
 		if gap < least {
 			at, least = i, gap
 		}
@@ -174,19 +174,26 @@ func (h History) Trend(st Status, now time.Time) Trend {
 	return all[0]
 }
 
-// forecast computes how fast the stored bytes grew, and how long the free space will last. One large
-// upload is no trend: each half of the period must have its share of the growth.
-func (t *Trend) forecast(left uint64, rawPerByte float64) {
-	last := t.Samples[len(t.Samples)-1]
-	first := t.Samples[slices.IndexFunc(t.Samples, func(s Sample) bool { return last.At.Sub(s.At) <= trendSpan })]
+// steadyGrowth returns the first and the last sample of a recent period, and whether the stored bytes grew in it.
+// One large upload is no trend: each half of the period must have its share of the growth.
+func (t *Trend) steadyGrowth(shortest, longest time.Duration) (first, last Sample, steady bool) {
+	last = t.Samples[len(t.Samples)-1]
+	first = t.Samples[slices.IndexFunc(t.Samples, func(s Sample) bool { return last.At.Sub(s.At) <= longest })]
 	span := last.At.Sub(first.At)
-	if span < trendSpanMin || last.StoredBytes <= first.StoredBytes {
-		return
+	if span < shortest || last.StoredBytes <= first.StoredBytes {
+		return first, last, false
 	}
 	grown, half := last.StoredBytes-first.StoredBytes, t.storedAt(first.At.Add(span/2))
-	if half < first.StoredBytes+grown/4 || half > last.StoredBytes-grown/4 {
+	return first, last, half >= first.StoredBytes+grown/4 && half <= last.StoredBytes-grown/4
+}
+
+// forecast computes how fast the stored bytes grew, and how long the free space will last.
+func (t *Trend) forecast(left uint64, rawPerByte float64) {
+	first, last, steady := t.steadyGrowth(trendSpanMin, trendSpan)
+	if !steady {
 		return
 	}
+	span, grown := last.At.Sub(first.At), last.StoredBytes-first.StoredBytes
 	days := span.Hours() / 24
 	perDay := float64(grown) / days
 	t.GrowthBytesPerDay, t.TrendDays = uint64(perDay), int(math.Round(days))

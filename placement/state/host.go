@@ -75,6 +75,8 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 	}
 	mem.survives, mem.unreadable, mem.objects = hb.RepairSurvives, hb.Unreadable, hb.UnreadableObjects
 	mem.devices, mem.stateDir, mem.ahead = hb.UnusedDevices, hb.StateDir, hb.Ahead
+	mem.stateTrend.Measure(now, hb.StateDir)
+	mem.trash = hb.Trash
 	mem.lagging, mem.moves, mem.service = hb.Lagging, hb.Moves, hb.Service
 	mem.unreachable = hb.Unreachable
 	mem.comparing = hb.Comparing

@@ -132,6 +132,8 @@ type Heartbeat struct {
 	// is before ours.
 	StateDir health.Volume
 	Ahead    time.Duration
+	// Trash is the oldest backlog of the shards that it leads.
+	Trash health.TrashBacklog
 	// Lagging hosts did not answer most of this one's last calls in time.
 	Lagging []ashlar.HostID
 	// Unreachable hosts do not respond to it at all.
@@ -285,6 +287,8 @@ type heard struct {
 	checks       bool     // it takes part in the data check
 	devices      []string
 	stateDir     health.Volume
+	stateTrend   health.VolumeTrend
+	trash        health.TrashBacklog
 	ahead        time.Duration
 	lagging      []ashlar.HostID
 	unreachable  []ashlar.HostID
@@ -569,7 +573,9 @@ func (s *Machine) Facts() health.Facts {
 			for _, d := range mem.devices {
 				f.UnusedDevices = append(f.UnusedDevices, health.Device{Host: h.Name, Why: d})
 			}
-			f.Hosts = append(f.Hosts, health.HostFacts{Name: h.Name, StateDir: mem.stateDir, Ahead: mem.ahead, Lags: lags[h.ID]})
+			f.Hosts = append(f.Hosts, health.HostFacts{
+				Name: h.Name, StateDir: mem.stateDir, StateDirGrowth: mem.stateTrend.Growth(), Trash: mem.trash, Ahead: mem.ahead, Lags: lags[h.ID],
+			})
 			service := mem.service
 			service.Role, service.Name = "storage", h.Name
 			f.Services = append(f.Services, service)

@@ -573,9 +573,13 @@ type HeartbeatRequest struct {
 	// A lost replica was set aside with an earlier, damaged store. False from versions 1 to 5.
 	StoreSetAside bool `protobuf:"varint,76,opt,name=store_set_aside,json=storeSetAside,proto3" json:"store_set_aside,omitempty"`
 	// What its disks have. Sealed is set only if it is newer than the host's map.
-	Keys          *DiskKeys `protobuf:"bytes,77,opt,name=keys,proto3" json:"keys,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Keys *DiskKeys `protobuf:"bytes,77,opt,name=keys,proto3" json:"keys,omitempty"`
+	// The led shard whose due trash has waited longest, for how long, and the last failure there. 0 seconds: none has.
+	TrashShard          uint32 `protobuf:"varint,90,opt,name=trash_shard,json=trashShard,proto3" json:"trash_shard,omitempty"`
+	TrashBacklogSeconds uint32 `protobuf:"varint,91,opt,name=trash_backlog_seconds,json=trashBacklogSeconds,proto3" json:"trash_backlog_seconds,omitempty"`
+	TrashError          string `protobuf:"bytes,92,opt,name=trash_error,json=trashError,proto3" json:"trash_error,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *HeartbeatRequest) Reset() {
@@ -900,6 +904,27 @@ func (x *HeartbeatRequest) GetKeys() *DiskKeys {
 		return x.Keys
 	}
 	return nil
+}
+
+func (x *HeartbeatRequest) GetTrashShard() uint32 {
+	if x != nil {
+		return x.TrashShard
+	}
+	return 0
+}
+
+func (x *HeartbeatRequest) GetTrashBacklogSeconds() uint32 {
+	if x != nil {
+		return x.TrashBacklogSeconds
+	}
+	return 0
+}
+
+func (x *HeartbeatRequest) GetTrashError() string {
+	if x != nil {
+		return x.TrashError
+	}
+	return ""
 }
 
 // Service is what a service says of itself.
@@ -7984,7 +8009,7 @@ const file_placement_proto_rawDesc = "" +
 	"\fservers_left\x18\x06 \x01(\rR\vserversLeft\x1af\n" +
 	"\x11CertificatesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12;\n" +
-	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\xaf\f\n" +
+	"\x05value\x18\x02 \x01(\v2%.ashlar.placement.v1.CertificateReplyR\x05value:\x028\x01\"\xa5\r\n" +
 	"\x10HeartbeatRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -8032,7 +8057,12 @@ const file_placement_proto_rawDesc = "" +
 	"\tcomparing\x18J \x01(\bR\tcomparing\x12#\n" +
 	"\rstore_damaged\x18K \x01(\bR\fstoreDamaged\x12&\n" +
 	"\x0fstore_set_aside\x18L \x01(\bR\rstoreSetAside\x121\n" +
-	"\x04keys\x18M \x01(\v2\x1d.ashlar.placement.v1.DiskKeysR\x04keys\"\xa6\x04\n" +
+	"\x04keys\x18M \x01(\v2\x1d.ashlar.placement.v1.DiskKeysR\x04keys\x12\x1f\n" +
+	"\vtrash_shard\x18Z \x01(\rR\n" +
+	"trashShard\x122\n" +
+	"\x15trash_backlog_seconds\x18[ \x01(\rR\x13trashBacklogSeconds\x12\x1f\n" +
+	"\vtrash_error\x18\\ \x01(\tR\n" +
+	"trashError\"\xa6\x04\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

@@ -169,10 +169,10 @@ groups:
           summary: '{{ $labels.code }}{{ with $labels.subject }} on {{ . }}{{ end }}: free space is low'
           description: When free space runs out, new objects go to handoff disks, or PUTs are rejected.
           remedy: >-
-            The cluster, a storage class or the volume of a daemon's state directory is at least 85 % full, or a disk is
-            at least 95 % full or accepts no more pieces. `ashlar status` shows how much can still be written. Delete
-            objects, or add disks and run `ashlar plan` and `ashlar apply PLAN`. For a state directory, enlarge its
-            volume.
+            The cluster, a storage class or the volume of a daemon's state directory is at least 85 % full, that volume
+            is filling fast, or a disk is at least 95 % full or accepts no more pieces. `ashlar status` shows how much
+            can still be written. Delete objects, or add disks and run `ashlar plan` and `ashlar apply PLAN`. For a
+            state directory, enlarge its volume.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarnearfull
       - alert: AshlarFullWithinTwoWeeks
         # In raw bytes, because user bytes also fall when the mix of object sizes changes.
@@ -187,16 +187,17 @@ groups:
             storage class has its own alert, which covers the disks of its large objects.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarfullwithintwoweeks
       - alert: AshlarRepairStalled
-        expr: max without (instance) (ashlar_health{code=~"MOVES_STALLED|CHECK_STALLED|GROUPS_NO_DISK|LAYOUT_BROKEN|REPLICAS_NO_HOST|REPLICAS_TOO_FEW",severity="warning"}) > 0
+        expr: max without (instance) (ashlar_health{code=~"MOVES_STALLED|CHECK_STALLED|TRASH_BEHIND|GROUPS_NO_DISK|LAYOUT_BROKEN|REPLICAS_NO_HOST|REPLICAS_TOO_FEW",severity="warning"}) > 0
         for: 30m
         labels: {severity: ticket}
         annotations:
-          summary: A rebuild, move or check makes no progress
+          summary: A rebuild, move or check makes no progress, or the trash is behind
           description: '{{ $labels.code }} has been raised for 30 minutes. Redundancy may stay reduced until the cause is removed.'
           remedy: >-
             `ashlar status` shows the cause, such as no eligible disk or host, a full or offline disk, an incomplete
             upgrade, metadata that a check cannot read, or placement groups that violate the placement rules. Moves
-            that you have paused do not cause this alert.
+            that you have paused do not cause this alert. TRASH_BEHIND costs only space: see
+            docs/reference/health-codes.md#trash_behind.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarrepairstalled
       - alert: AshlarDiskAttention
         expr: max without (instance) (ashlar_health{code=~"DISK_REPLACE|DISK_SMART|DISK_LOST_DATA|DISK_SET_BACK|DEVICE_REFUSED|DISKS_SHARE_DRIVE",severity!=""}) > 0

@@ -84,6 +84,7 @@ type Worker struct {
 	limit  *rate.Limiter
 	looks  chan struct{}                  // one token for each key that is being checked
 	shards map[ashlar.ShardID]*shardState // touched only by Run's goroutine
+	behind behind
 }
 
 // Stats is what a worker has done since it was started.
@@ -113,6 +114,8 @@ type shardState struct {
 	retryAt time.Time
 	// kept: a row was kept since the cursor was at the front.
 	kept bool
+	// failed: a pass has failed since then.
+	failed bool
 }
 
 // Stats may be called at any time.
@@ -164,6 +167,7 @@ func (w *Worker) follow() []ashlar.ShardID {
 		states[id] = cmp.Or(w.shards[id], &shardState{})
 	}
 	w.shards = states
+	w.behind.keep(states)
 	return led
 }
 
@@ -180,7 +184,9 @@ func (w *Worker) turn(ctx context.Context, id ashlar.ShardID, st *shardState) (m
 	if w.Clock().Before(st.retryAt) {
 		return more
 	}
+	w.behind.begin(st, id, w.Clock())
 	left, failed, err := w.pass(ctx, id, st)
+	w.behind.end(st, err)
 	if failed == 0 && err == nil {
 		st.failures = 0
 		switch {

@@ -247,7 +247,7 @@ func (s *survey) keyOf(c health.Code) string {
 		return health.Full
 	case health.NearFull, health.Full:
 		return s.capacityKey(c.Subject)
-	case health.ScrubOverdue, health.CheckStalled, health.JobFailing, health.ProvisionFailed: // one cause shows on changing subjects
+	case health.ScrubOverdue, health.CheckStalled, health.JobFailing, health.ProvisionFailed, health.TrashBehind: // one cause shows on changing subjects
 		return c.Code
 	}
 	return c.Code + " " + c.Subject
