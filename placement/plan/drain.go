@@ -31,23 +31,42 @@ type Drain struct {
 // Empty evaluates what happens if the positions of some disks go to others. It starts from the table
 // as it will be once the disks that are already leaving have lost their positions.
 func Empty(m *topology.Map, f health.Facts, disks []topology.DiskNum) Drain {
+	if even := empty(m, f, disks, state.Places); even.Refused != "" {
+		return even
+	}
+	// The leader gives no disk more than fits, and may then choose other disks than an even spread does.
+	return empty(m, f, disks, state.PlacesThatFit)
+}
+
+// placesFunc is state.Places or state.PlacesThatFit.
+type placesFunc func(m *topology.Map, used func(topology.DiskNum) uint64) []layout.Disk
+
+func empty(m *topology.Map, f health.Facts, disks []topology.DiskNum, placesOf placesFunc) Drain {
 	var d Drain
 	leaves := set(m, disks)
-	m = settled(m, f, leaves)
+	m = settled(m, f, leaves, placesOf)
 	after := m.Clone()
 	for _, n := range disks {
 		d.Disks = append(d.Disks, m.Disks[n].Name)
 		after.Disks[n].Drain = true
 	}
-	changes, err := vacate(after, f, func(n topology.DiskNum) bool { return leaves[n] })
+	changes, err := vacate(after, f, placesOf, func(n topology.DiskNum) bool { return leaves[n] })
 	if err != nil {
 		d.Refused = state.Reason(err)
 		return d
 	}
-	after = with(after, changes)
+	steps := []*topology.Map{with(after, changes)}
+	if m.Filling() { // positions that are being filled move later, and until then their hosts can get more pieces
+		waits := state.Pinned(m)
+		first, _ := state.Vacate(after, placesOf(after, usedBytes(f)), func(g ashlar.GroupID, position int) bool {
+			return !leaves[m.Groups[g].Disks[position]] || waits(g, position)
+		}) // it fails only if the whole drain does
+		steps = append(steps, with(after, first))
+	}
+	after = steps[0]
 	d.Cost = cost(m, f, changes)
 	d.UsableBytes, d.Survives = compare(m, after, f)
-	d.UsableBytes, d.During = d.UsableBytes.forContent(m, after, f), d.Survives.during(m, after, f, changes)
+	d.UsableBytes, d.During = d.UsableBytes.forContent(m, after, f), d.Survives.during(m, f, changes, steps...)
 	d.Less = d.Survives.Less()
 	d.fullest(m, f, changes)
 	left := 0
@@ -67,15 +86,15 @@ func Empty(m *topology.Map, f health.Facts, disks []topology.DiskNum) Drain {
 
 // vacate finds other disks for the positions of those that leave. A position that is still being
 // filled counts too: it moves when that is done.
-func vacate(m *topology.Map, f health.Facts, leaves func(topology.DiskNum) bool) ([]layout.Change, error) {
-	return state.Vacate(m, places(m, f), func(g ashlar.GroupID, position int) bool {
+func vacate(m *topology.Map, f health.Facts, placesOf placesFunc, leaves func(topology.DiskNum) bool) ([]layout.Change, error) {
+	return state.Vacate(m, placesOf(m, usedBytes(f)), func(g ashlar.GroupID, position int) bool {
 		return !leaves(m.Groups[g].Disks[position])
 	})
 }
 
 // settled returns the map after the changes that are due anyway, except those of some disks.
-func settled(m *topology.Map, f health.Facts, except []bool) *topology.Map {
-	changes, _ := vacate(m, f, func(n topology.DiskNum) bool { return !except[n] }) // a table with too few disks stays as it is
+func settled(m *topology.Map, f health.Facts, except []bool, placesOf placesFunc) *topology.Map {
+	changes, _ := vacate(m, f, placesOf, func(n topology.DiskNum) bool { return !except[n] }) // a table with too few disks stays as it is
 	if len(changes) == 0 {
 		return m
 	}
@@ -90,7 +109,7 @@ func settled(m *topology.Map, f health.Facts, except []bool) *topology.Map {
 
 // fullest finds the disk with the least free space after the changes.
 func (d *Drain) fullest(m *topology.Map, f health.Facts, changes []layout.Change) {
-	usage := state.Project(m, func(n topology.DiskNum) uint64 { return f.Disks[n].UsedBytes })
+	usage := state.Project(m, usedBytes(f))
 	used := usage.Bytes
 	gets := map[topology.DiskNum]bool{}
 	for _, c := range changes {

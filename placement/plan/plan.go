@@ -113,12 +113,16 @@ func Make(m *topology.Map, f health.Facts) (Plan, error) {
 		some = some || m.TableCount() > 1 && gains(compare(m.View(t), after.View(t), f))
 	}
 	p.Nothing = p.ID != "" && p.TwinsAfter >= p.Twins && !some && len(layout.Check(after)) >= len(layout.Check(m))
-	p.UsableBytes, p.During = p.UsableBytes.forContent(m, after, f), p.Survives.during(m, after, f, p.Changes)
+	p.UsableBytes, p.During = p.UsableBytes.forContent(m, after, f), p.Survives.during(m, f, p.Changes, after)
 	return p, nil
 }
 
 func places(m *topology.Map, f health.Facts) []layout.Disk {
-	return state.Places(m, func(n topology.DiskNum) uint64 { return f.Disks[n].UsedBytes })
+	return state.Places(m, usedBytes(f))
+}
+
+func usedBytes(f health.Facts) func(topology.DiskNum) uint64 {
+	return func(n topology.DiskNum) uint64 { return f.Disks[n].UsedBytes }
 }
 
 // ID returns a hash of the changes; it is empty for none.
@@ -177,13 +181,17 @@ func (u Usable) forContent(m, after *topology.Map, f health.Facts) Usable {
 	return Usable{now, then}
 }
 
-// during returns what the cluster survives during changes, or nil if Now or After says as much.
-func (c Change) during(m, after *topology.Map, f health.Facts, changes []layout.Change) *health.Survival {
+// during returns what the cluster survives during changes, which pass through some layouts, or nil if Now or After says as much.
+func (c Change) during(m *topology.Map, f health.Facts, changes []layout.Change, layouts ...*topology.Map) *health.Survival {
 	if len(changes) == 0 {
 		return nil
 	}
 	ends := c.Now.Worst(c.After)
-	if least := ends.Worst(health.DuringMove(m, after, f)); least != ends {
+	least := ends
+	for _, next := range layouts {
+		least = least.Worst(health.DuringMove(m, next, f))
+	}
+	if least != ends {
 		return &least
 	}
 	return nil

@@ -10,8 +10,19 @@ import (
 	"ashlar"
 	"ashlar/placement/health"
 	"ashlar/placement/layout"
+	"ashlar/placement/state"
 	"ashlar/placement/topology"
 )
+
+// The zone's last disk would pass the limit by a fraction of a percent. The leader uses other zones instead.
+func TestDrainJustBeyondTheLimitSurvivesLess(t *testing.T) {
+	m := cluster(t, 512, ashlar.Code{K: 2, M: 1}, 1, 1, 1)
+	for permille, less := range map[uint64]bool{895: false, 905: true} {
+		if d := Empty(m, filled(m, diskBytes*permille/1000/512), disksOf(m, 0)[1:]); d.Refused != "" || d.Less != less {
+			t.Errorf("%d ‰: %+v", permille, d)
+		}
+	}
+}
 
 const diskBytes = 1 << 40
 
@@ -217,7 +228,7 @@ func TestSecondDrain(t *testing.T) {
 	m := cluster(t, 64, wide, 1, 1, 1)
 	f := filled(m, 1<<30)
 	m.Disks[0].Drain = true
-	for _, m := range []*topology.Map{m, settled(m, f, set(m, nil))} {
+	for _, m := range []*topology.Map{m, settled(m, f, set(m, nil), state.Places)} {
 		d := Empty(m, f, []topology.DiskNum{4})
 		if d.Refused != "" || d.Less || d.BetweenZones != 0 || d.Seats != Positions(m)[4] {
 			t.Errorf("%+v", d)

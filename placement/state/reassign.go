@@ -415,7 +415,15 @@ func fullLimit(d *topology.Disk) uint64 { return d.Bytes / 100 * FullShare }
 
 // placesUpTo is Places for a map, and a limit of the bytes on each disk.
 func (s *Machine) placesUpTo(m *topology.Map, limitOf func(*topology.Disk) uint64) []layout.Disk {
-	used := func(n topology.DiskNum) uint64 { return s.reports[m.Disks[n].ID].Used }
+	return placesWithin(m, func(n topology.DiskNum) uint64 { return s.reports[m.Disks[n].ID].Used }, limitOf)
+}
+
+// PlacesThatFit is Machine.Places for a map, given the bytes in use on each disk.
+func PlacesThatFit(m *topology.Map, used func(topology.DiskNum) uint64) []layout.Disk {
+	return placesWithin(m, used, fullLimit)
+}
+
+func placesWithin(m *topology.Map, used func(topology.DiskNum) uint64, limitOf func(*topology.Disk) uint64) []layout.Disk {
 	all, u := Places(m, used), Project(m, used)
 	for i := range all {
 		d := &all[i]
