@@ -114,7 +114,7 @@ func (w *world) freeSpace(m *topology.Map, table uint8, arriving []bounds) freeS
 	cheap, costly := mix.perDisk(view, false), mix.perDisk(view, true)
 	size := float64(w.shape.segmentSize())
 	packed := 1 - mix.largest/size
-	first, firstEmpty, most := math.Inf(1), math.Inf(1), make([]float64, len(m.Disks))
+	first, firstEmpty, most := math.Inf(1), math.Inf(1), slices.Repeat([]float64{math.Inf(1)}, len(m.Disks))
 	var f freeSpace
 	var allFree, allCheap float64
 	f.userBytes.least = math.Inf(1)

@@ -3,6 +3,7 @@ package simulation
 // The figures of "survives" besides that of all reads: those of classes, of writes and of plans.
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math/bits"
@@ -114,19 +115,41 @@ func (w *world) startDrain(disks []topology.DiskNum, acceptLess bool) (ashlar.Ep
 	return epoch, err
 }
 
-// checkLastPlan compares the last plan with the first map that has all its changes.
+// checkLastPlan compares the last plan with each map, up to the first that has all its changes.
 func (w *world) checkLastPlan(m *topology.Map) {
 	p := w.plan
-	switch {
-	case p == nil || m.Epoch < p.applied:
-	case !w.stillHolds(p, m):
-		w.plan = nil
-	case !hasPosition(m, func(n topology.DiskNum) bool { return m.Disks[n].Drain }):
-		w.plan = nil
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		w.checkPlan(m, p)
+	if p == nil || m.Epoch < p.applied {
+		return
 	}
+	if !w.stillHolds(p, m) {
+		w.plan = nil
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	// Otherwise the plan starts from the changes that were due anyway.
+	if !hasPosition(p.before, func(n topology.DiskNum) bool { return p.before.Disks[n].Drain || !p.before.Live(n) }) {
+		w.checkPositions("before", p.survives.Now, p.before)
+		w.checkPositions("during", *cmp.Or(p.during, new(p.survives.Now.Worst(p.survives.After))), m, beforeMoves(m, p.applied))
+	}
+	if !hasPosition(m, func(n topology.DiskNum) bool { return m.Disks[n].Drain }) {
+		w.plan = nil
+		w.count(pathPlanCompared, nil)
+		w.checkPositions("after", p.survives.After, m)
+	}
+}
+
+// beforeMoves returns a map in which the positions that have been moving since an epoch have their previous disks.
+func beforeMoves(m *topology.Map, since ashlar.Epoch) *topology.Map {
+	m = m.Clone()
+	for _, g := range m.Groups {
+		for _, fill := range g.Fills {
+			if fill.Since >= since {
+				g.Disks[fill.Position] = fill.From
+			}
+		}
+	}
+	return m
 }
 
 func hasPosition(m *topology.Map, on func(topology.DiskNum) bool) bool {
@@ -146,20 +169,6 @@ func (w *world) stillHolds(p *appliedPlan, m *topology.Map) bool {
 		}
 	}
 	return w.shape.Hardware == (Hardware{}) || !hasPosition(m, func(n topology.DiskNum) bool { return !m.Live(n) })
-}
-
-func (w *world) checkPlan(m *topology.Map, p *appliedPlan) {
-	w.count(pathPlanCompared, nil)
-	during := p.survives.Now.Worst(p.survives.After)
-	if p.during != nil {
-		during = *p.during
-	}
-	w.checkPositions("after", p.survives.After, m)
-	if hasPosition(p.before, func(n topology.DiskNum) bool { return p.before.Disks[n].Drain || !p.before.Live(n) }) {
-		return // the plan starts from the changes that were due anyway
-	}
-	w.checkPositions("before", p.survives.Now, p.before)
-	w.checkPositions("during", during, p.before, m)
 }
 
 // checkPositions requires a failure tolerance of stripes that may have each piece where any of the maps puts it.
