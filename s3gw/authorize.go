@@ -176,6 +176,9 @@ func (c *call) authorize() error {
 			return withBucket(err, c.bucket)
 		}
 	}
+	if c.route.op == "DeleteObjects" && c.who.Kind == iam.Anonymous && !c.anybodyMayDelete() {
+		return s3.E(s3.AccessDenied, "")
+	}
 	if c.route.op == "DeleteObjects" || c.route.op == opBulkWrite {
 		return nil
 	}
@@ -198,6 +201,14 @@ func (c *call) authorize() error {
 		return err
 	}
 	return c.demandTags()
+}
+
+// anybodyMayDelete reports whether the bucket could let an anonymous request delete some key. If not,
+// the keys need not be read.
+func (c *call) anybodyMayDelete() bool {
+	a := c.known[c.bucket]
+	return a.policy.MayAllowAnonymous("s3:DeleteObject") || a.policy.MayAllowAnonymous("s3:DeleteObjectVersion") ||
+		a.acl.Allows("", s3.Write, a.block.IgnoreACLs)
 }
 
 // demandTags asks for the rights to the tags that a copy takes along; that there

@@ -83,8 +83,10 @@ func (c *call) openBody() error {
 	case mode == dataBody && length > store.PutBytesMax:
 		return s3.E(s3.EntityTooLarge, "Your proposed upload exceeds the maximum allowed size").
 			With("ProposedSize", strconv.FormatInt(length, 10)).With("MaxSizeAllowed", strconv.FormatInt(store.PutBytesMax, 10))
-	case mode == xmlBody && length > s3.XMLBytesMax, mode == completeBody && length > s3.CompleteBytesMax:
-		return s3.E(s3.MalformedXML, "")
+	case mode == xmlBody && length > s3.XMLBytesMax:
+		return s3.DocumentTooLarge(s3.XMLBytesMax)
+	case mode == completeBody && length > s3.CompleteBytesMax:
+		return s3.DocumentTooLarge(s3.CompleteBytesMax)
 	}
 	return c.newBody(length, mode != completeBody)
 }

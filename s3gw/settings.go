@@ -1,9 +1,11 @@
 package s3gw
 
 import (
+	"fmt"
 	"net/http"
 
 	"ashlar/s3gw/internal/reports/accesslog"
+	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -52,6 +54,9 @@ func putSetting(name string, check func(doc []byte) ([]byte, error)) func(*call)
 		}
 		if doc, err = check(doc); err != nil {
 			return err
+		}
+		if len(doc) > catalog.SettingBytesMax {
+			return s3.E(s3.InvalidRequest, fmt.Sprintf("The configuration has more than %d KiB. Use fewer or shorter rules.", catalog.SettingBytesMax>>10))
 		}
 		if err := c.backend().PutSetting(c.ctx, string(c.bucket), name, doc); err != nil {
 			return withBucket(err, c.bucket)

@@ -47,6 +47,21 @@ func (p *Policy) Public() bool {
 	return false
 }
 
+// MayAllowAnonymous reports whether a bucket policy could allow an action to an anonymous request, on
+// some resource and under some condition.
+func (p *Policy) MayAllowAnonymous(action string) bool {
+	if p == nil {
+		return false
+	}
+	allows := func(s statement) bool {
+		return !s.deny && (s.principals == nil || s.principals.everybody || s.notPrincipals) && anyMatch(s.actions, lower(action), &Request{}) != s.notActions
+	}
+	if p.minio != nil {
+		return slices.ContainsFunc(p.minio.statements, func(s minioStatement) bool { return allows(s.statement) })
+	}
+	return slices.ContainsFunc(p.statements, allows)
+}
+
 // AllowsAllBut reports whether a statement allows something to everybody but those
 // of its NotPrincipal. AWS does not support that: such a policy is not taken any
 // more, and judged as it stands where one was.

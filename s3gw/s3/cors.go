@@ -29,12 +29,12 @@ func IsCORSMethod(method string) bool { return slices.Contains(corsMethods, meth
 
 // ParseCORS reads a CORSConfiguration.
 func ParseCORS(doc []byte) ([]CORSRule, error) {
-	root, err := parseXML(doc)
+	root, err := parseRoot(doc, "CORSConfiguration")
 	if err != nil {
 		return nil, err
 	}
-	if root.name != "CORSConfiguration" || len(root.children) == 0 || len(root.children) > corsRulesMax {
-		return nil, malformed("want a CORSConfiguration of 1 to 100 rules")
+	if err := root.checkCount(corsRulesMax, "rules"); err != nil {
+		return nil, err
 	}
 	return parseEach(root, "CORSRule", parseCORSRule)
 }

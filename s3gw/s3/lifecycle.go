@@ -60,8 +60,8 @@ func ParseLifecycleFor(doc []byte, minio bool, classes []string) (*lifecycle.Con
 	if err != nil {
 		return nil, err
 	}
-	if n := len(root.children); n < 1 || n > lifecycleRulesMax {
-		return nil, malformed("number of rules")
+	if err := root.checkCount(lifecycleRulesMax, "rules"); err != nil {
+		return nil, err
 	}
 	c := &lifecycle.Config{}
 	ids := map[string]bool{}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/xml"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"strconv"
@@ -20,9 +21,24 @@ const (
 	// longest checksums have 2.2 MB.
 	CompleteBytesMax = 4 << 20
 
-	xmlDepthMax   = 32
-	deleteKeysMax = 1000
+	xmlDepthMax = 32
+	// xmlElementsMax leaves 60 elements to each of 1,000 rules, and six to each of 10,000 parts.
+	xmlElementsMax = 60_000
+	// xmlTokenBytesMax bounds a tag or a text. The decoder builds all attributes of a tag before it returns one.
+	xmlTokenBytesMax = 64 << 10
+	deleteKeysMax    = 1000
 )
+
+// DocumentMemory returns the most memory that it takes to receive and parse a document of that length.
+func DocumentMemory(length int64) int64 { return min(64*length, 12<<20) + 6*length }
+
+// DocumentTooLarge is the error for a document of more than max bytes.
+func DocumentTooLarge(max int) *Error { return overLimit(max>>20, "MiB") }
+
+// overLimit has AWS's code for a document beyond a limit, but names the limit.
+func overLimit(max int, what string) *Error {
+	return E(MalformedXML, fmt.Sprintf("The document has more than %d %s. Send less in one request.", max, what))
+}
 
 // node is one element: its local name, its text and its children.
 type node struct {
@@ -56,13 +72,18 @@ func parseXML(doc []byte) (*node, error) {
 // parseXMLOf is parseXML for a document of at most max bytes.
 func parseXMLOf(doc []byte, max int) (*node, error) {
 	if len(doc) > max {
-		return nil, malformed("too large")
+		return nil, DocumentTooLarge(max)
 	}
-	d := xml.NewDecoder(bytes.NewReader(doc))
+	src := &io.LimitedReader{R: bytes.NewReader(doc)}
+	d := xml.NewDecoder(src)
 	var root *node
 	var stack []*node
-	for {
+	for elements := 0; ; {
+		src.N = xmlTokenBytesMax + 8<<10 // the decoder reads ahead
 		tok, err := d.RawToken()
+		if src.N == 0 {
+			return nil, overLimit(xmlTokenBytesMax>>10, "KiB in one tag or text")
+		}
 		if err == io.EOF {
 			break
 		}
@@ -77,9 +98,12 @@ func parseXMLOf(doc []byte, max int) (*node, error) {
 					n.xsiType = a.Value
 				}
 			}
+			elements++
 			switch {
+			case elements > xmlElementsMax:
+				return nil, overLimit(xmlElementsMax, "elements")
 			case len(stack) >= xmlDepthMax:
-				return nil, malformed("too deep")
+				return nil, overLimit(xmlDepthMax, "levels of elements")
 			case len(stack) > 0:
 				parent := stack[len(stack)-1]
 				parent.children = append(parent.children, n)
@@ -114,6 +138,17 @@ func parseXMLOf(doc []byte, max int) (*node, error) {
 		return nil, malformed("incomplete")
 	}
 	return root, nil
+}
+
+// checkCount wants 1 to max children.
+func (n *node) checkCount(max int, what string) error {
+	switch {
+	case len(n.children) == 0:
+		return malformed("no " + what)
+	case len(n.children) > max:
+		return overLimit(max, what)
+	}
+	return nil
 }
 
 // value returns the text of an element that has no children.
@@ -224,7 +259,7 @@ func ParseDelete(doc []byte) (keys []DeleteKey, quiet bool, err error) {
 				return nil, false, err
 			}
 			if keys = append(keys, k); len(keys) > deleteKeysMax {
-				return nil, false, malformed("more than 1000 keys")
+				return nil, false, overLimit(deleteKeysMax, "keys")
 			}
 		default:
 			return nil, false, malformed("element " + c.name)
@@ -285,8 +320,8 @@ func ParseComplete(doc []byte) ([]store.CompletePart, error) {
 	if root.name != "CompleteMultipartUpload" && root.name != "CompleteMultipartUploadRequest" {
 		return nil, malformed("root " + root.name)
 	}
-	if n := len(root.children); n == 0 || n > store.PartsMax {
-		return nil, malformed("number of parts")
+	if err := root.checkCount(store.PartsMax, "parts"); err != nil {
+		return nil, err
 	}
 	parts, err := parseEach(root, "Part", parseCompletePart)
 	if err != nil {
