@@ -41,12 +41,3 @@ func NewWriter(maps func() *topology.Map, hosts *client.Hosts) client.Writer {
 func NewReader(maps func() *topology.Map, hosts *client.Hosts) client.Reader {
 	return stripe.NewReader(maps, hosts.ReadPiece, hostmem.Gateway(os.DirFS("/"))).SharingMemory(hosts.IsLocal).InZone(hosts.Zone)
 }
-
-// GatewayGarbageBytes returns how much more heap garbage than usual a gateway may have on this server.
-func GatewayGarbageBytes() int64 { return hostmem.Garbage(os.DirFS("/")) }
-
-// SharedHeapBytes returns the limit of Go's heap for a process that runs a daemon with so many disks
-// and a gateway. It is false if the control group has no memory limit.
-func SharedHeapBytes(disks int) (int64, bool) {
-	return hostmem.Heap(os.DirFS("/"), disks, BufferBytesDefault)
-}

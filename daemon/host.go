@@ -34,7 +34,6 @@ import (
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/census"
 	"ashlar/daemon/client"
-	"ashlar/daemon/internal/hostmem"
 	"ashlar/daemon/internal/journaling"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/replica"
@@ -180,7 +179,7 @@ func Start(ctx context.Context, cfg Config, opt Options) (*Host, error) {
 func newHost(cfg Config, opt Options) (*Host, error) {
 	if cfg.BufferBytes == 0 {
 		places, _, _ := diskmgr.PlacesInTime(cfg.Disks)
-		cfg.BufferBytes = hostmem.Buffers(os.DirFS("/"), len(places), BufferBytesDefault)
+		cfg.BufferBytes = BufferBytes(0, len(places))
 	}
 	if err := cfg.Check(); err != nil {
 		return nil, err

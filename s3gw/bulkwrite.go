@@ -11,8 +11,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"ashlar/s3gw/bulk"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
@@ -25,20 +23,11 @@ import (
 
 const (
 	opBulkWrite = "BulkWrite"
-	// bulkBytesMax bounds the request bodies in a gateway's memory.
-	bulkBytesMax = 32 * bulk.BodyBytesMax
 	// bulksAtOnce requests are served at a time, each with bulkWritesAtOnce objects in flight.
 	// Together they fit the pipelined connection to a host, which carries 512 calls.
 	bulksAtOnce      = 3
 	bulkWritesAtOnce = 160
 )
-
-// bulkLimits are shared by the bulk writes of a gateway.
-type bulkLimits struct{ bytes, running *semaphore.Weighted }
-
-func newBulkLimits() bulkLimits {
-	return bulkLimits{semaphore.NewWeighted(bulkBytesMax), semaphore.NewWeighted(bulksAtOnce)}
-}
 
 var (
 	// envelopeHeaders describe the request to policies, so an object cannot have its own.
@@ -67,25 +56,21 @@ func bulkWrite(c *call) error {
 
 // writeAll writes nothing until the whole body is verified and parsed.
 func (c *call) writeAll() ([]bulk.Result, error) {
-	size, limits := c.body.Bytes(), c.s.bulks
+	size := c.body.Bytes()
 	if size > bulk.BodyBytesMax {
 		return nil, s3.E(s3.EntityTooLarge, "A bulk write has at most 4 MiB: send fewer objects.")
 	}
 	if err := c.checkEnvelope(); err != nil {
 		return nil, err
 	}
-	if !limits.bytes.TryAcquire(size) {
-		return nil, &s3.Error{Code: s3.SlowDown, RetryAfterSeconds: 1}
-	}
-	defer limits.bytes.Release(size)
-	body := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
+	body := bytes.NewBuffer(make([]byte, 0, c.lengthWithin(size)+bytes.MinRead))
 	if _, err := body.ReadFrom(c.body); err != nil {
 		return nil, err
 	}
-	if err := limits.running.Acquire(c.ctx, 1); err != nil {
+	if err := c.s.bulks.Acquire(c.ctx, 1); err != nil {
 		return nil, err
 	}
-	defer limits.running.Release(1)
+	defer c.s.bulks.Release(1)
 	objects, err := bulk.Parse(body.Bytes())
 	if err != nil {
 		return nil, s3.E(s3.InvalidRequest, "The bulk write is invalid: "+err.Error()+".")

@@ -80,9 +80,9 @@ func TestARejectedBulkWriteWritesNothing(t *testing.T) {
 			g.send(t, g.request(t, f, with(oneInBulk, nil))).want(t, 403, "AccessDenied")
 		}
 	}
-	if !g.server.bulks.bytes.TryAcquire(bulkBytesMax) {
-		t.Fatal("a rejected request has kept its memory")
-	}
+	waitFor(t, func() bool { held, _ := g.server.memory.Load(); return held == 0 }) // no rejected request has kept its memory
+	restore := useUpMemory(t, g.server)
 	g.do(t, with(oneInBulk, nil)).want(t, 503, "SlowDown")
+	restore()
 	g.do(t, testCall{method: "GET", target: "/bucket/key"}).want(t, 404, "NoSuchKey")
 }

@@ -14,6 +14,7 @@ import (
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/api"
+	"ashlar/s3gw/internal/limits/fairshare"
 	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/internal/minio/minioadmin"
 	"ashlar/s3gw/peer"
@@ -66,6 +67,9 @@ type call struct {
 	// user is by whose rate the request is counted, admitted that it is being served.
 	user     string
 	admitted bool
+	// flowStep is how many bytes of a body flow between two waits for a rate; 0 without a limit.
+	flowStep int
+	memory   *fairshare.Hold // nil until reserve, and for an object of a bulk write
 
 	doc   *document // the body as a document, once it was read
 	known map[s3.Bucket]*access
@@ -193,7 +197,6 @@ func (c *call) identify() {
 func (c *call) writeHead(status int) {
 	c.endAudit()
 	c.status, c.wrote, c.answered = status, true, time.Now()
-	c.chargeAnswer()
 	c.sessionHeaders()
 	c.extendWrite(c.answered)
 	c.w.WriteHeader(status)
@@ -241,7 +244,9 @@ func (c *call) sendDocument(status int, contentType string, doc []byte) {
 	c.set("Content-Length", strconv.Itoa(len(doc)))
 	c.writeHead(status)
 	if c.r.Method != http.MethodHead {
-		n, _ := c.w.Write(doc) // a client that left is seen by the server
+		c.memory.Shrink(requestBytes + int64(cap(doc))) // the client may take its time
+		c.charge(len(doc))                              // its next request waits
+		n, _ := c.w.Write(doc)                          // a client that left is seen by the server
 		c.bytesOut += int64(n)
 	}
 }
@@ -325,6 +330,7 @@ func (c *call) finish() {
 	if c.bulk == nil {
 		s.inflight.Add(-1)
 	}
+	c.memory.Release()
 	if !c.writeBy.IsZero() {
 		http.NewResponseController(c.w).SetWriteDeadline(time.Time{})
 	}

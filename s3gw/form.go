@@ -90,6 +90,9 @@ func (c *call) openForm() error {
 	if c.key != "" {
 		return s3.E(s3.MethodNotAllowed, "").With("Method", c.r.Method)
 	}
+	if err := c.reserve(2 * (formFieldsBytesMax + formReadAhead)); err != nil {
+		return err
+	}
 	f, err := c.readForm()
 	if err != nil {
 		return err
@@ -148,7 +151,7 @@ func (c *call) readForm() (*postForm, error) {
 	case params["boundary"] == "":
 		return nil, s3.E(s3.MalformedPOSTRequest, "")
 	}
-	src := &fieldsReader{src: newPacer(c.w, c.r.Body, &c.s.limits, &c.received, c.extendWrite), left: formFieldsBytesMax + formReadAhead}
+	src := &fieldsReader{src: c.receive(), left: formFieldsBytesMax + formReadAhead}
 	parts := multipart.NewReader(src, params["boundary"])
 	f := &postForm{fields: map[string]string{}}
 	size := 0

@@ -169,6 +169,8 @@ type Config struct {
 	KeyringCopyProblem func() string `toml:"-"`
 	// AwaitBuckets is Options.AwaitBuckets.
 	AwaitBuckets func(context.Context) `toml:"-"`
+	// RequestMemoryBytes is Limits.MemoryBytes.
+	RequestMemoryBytes int `toml:"-"`
 	// NewReader, if set, makes Options.Reader.
 	NewReader func(func() *topology.Map, *hosts.Hosts) hosts.Reader `toml:"-"`
 	// NewWriter, if set, makes Options.Writer.
@@ -199,7 +201,7 @@ const (
 
 // limits are those that a configuration can set.
 func (c *Config) limits() Limits {
-	l := Limits{ShutdownDelay: shutdownDelay, ShutdownGrace: shutdownGrace}
+	l := Limits{MemoryBytes: c.RequestMemoryBytes, ShutdownDelay: shutdownDelay, ShutdownGrace: shutdownGrace}
 	if c.ShutdownDelay != nil {
 		l.ShutdownDelay = time.Duration(*c.ShutdownDelay)
 	}

@@ -58,6 +58,9 @@ func (c *call) runAdmin() (err error) {
 		return err
 	}
 	c.route = &route{op: "Admin" + found.Name}
+	if err = c.reserve(s3.DocumentMemory(c.lengthWithin(minioadmin.BodyBytesMax))); err != nil {
+		return err
+	}
 	if found.Changes() {
 		if _, err = c.beginQueryAudit(found.AuditAction(), nil); err != nil {
 			return err

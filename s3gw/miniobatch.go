@@ -23,25 +23,17 @@ func putArchive(c *call) error {
 	if err := c.admitExtension(batchupload.Header); err != nil {
 		return err
 	}
-	limits, reserved := c.s.bulks, int64(0)
-	defer func() { limits.bytes.Release(reserved) }()
-	objects, err := batchupload.Read(c.body, c.r.Header, func(bytes int64) error {
-		if !limits.bytes.TryAcquire(bytes) {
-			return &s3.Error{Code: s3.SlowDown, RetryAfterSeconds: 1}
-		}
-		reserved += bytes
-		return nil
-	})
+	objects, err := batchupload.Read(c.body, c.r.Header, c.reserveMore)
 	if err != nil {
 		return err
 	}
 	if _, err := io.Copy(io.Discard, c.body); err != nil { // its end verifies it
 		return err
 	}
-	if err := limits.running.Acquire(c.ctx, 1); err != nil {
+	if err := c.s.bulks.Acquire(c.ctx, 1); err != nil {
 		return err
 	}
-	defer limits.running.Release(1)
+	defer c.s.bulks.Release(1)
 	if err := c.writeEntries(objects); err != nil {
 		return err
 	}

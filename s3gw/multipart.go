@@ -268,11 +268,15 @@ func listParts(c *call) error {
 	})
 }
 
-func listUploads(c *call) error {
-	longest := store.ListMax
-	if c.s.minio {
-		longest = store.UploadsListMax
+func (s *Server) uploadsPerPage() int {
+	if s.minio {
+		return store.UploadsListMax
 	}
+	return store.ListMax
+}
+
+func listUploads(c *call) error {
+	longest := c.s.uploadsPerPage()
 	limit, _, err := c.number("max-uploads", longest)
 	if err != nil {
 		return err

@@ -14,6 +14,9 @@ import (
 // that names an action, signed for one of the services. Here the form is read and
 // verified; package iam/api does what it asks for.
 
+// formFactor is the memory for each byte of a form: the buffer as it grows, and the decoded values.
+const formFactor = 4
+
 // isQuery reports whether a request is one to IAM or STS: the form is what tells.
 func (c *call) isQuery() bool {
 	if c.s.identities == nil || c.r.Method != http.MethodPost || c.r.URL.EscapedPath() != "/" {
@@ -73,7 +76,10 @@ func (c *call) readQuery() ([]byte, error) {
 	if c.r.ContentLength > api.FormBytesMax {
 		return nil, s3.E(s3.EntityTooLarge, "")
 	}
-	form, err := io.ReadAll(io.LimitReader(newPacer(c.w, c.r.Body, &c.s.limits, &c.received, c.extendWrite), api.FormBytesMax+1))
+	if err := c.reserve(formFactor * c.lengthWithin(api.FormBytesMax)); err != nil {
+		return nil, err
+	}
+	form, err := io.ReadAll(io.LimitReader(c.receive(), api.FormBytesMax+1))
 	switch {
 	case err != nil:
 		return nil, incomplete(err)

@@ -3,9 +3,7 @@ package s3gw
 import (
 	"fmt"
 	"math"
-	"strconv"
 	"strings"
-	"time"
 
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/internal/limits/ratelimit"
@@ -15,7 +13,7 @@ import (
 // Rate bounds what one user or one bucket may ask of a gateway. Zero is no bound.
 type Rate struct {
 	RequestsPerSecond float64 `toml:"requests-per-second,omitempty"`
-	// BytesPerSecond counts bodies, both ways, from when their length is known.
+	// BytesPerSecond counts bodies, both ways.
 	BytesPerSecond float64 `toml:"bytes-per-second,omitempty"`
 }
 
@@ -95,7 +93,7 @@ func (c *call) admitUser() error {
 	if err := c.admitAtSite(); err != nil {
 		return err
 	}
-	if err := tooFast(c.s.userRates.Admit(c.user, c.s.now())); err != nil {
+	if err := c.await(c.s.userRates, c.user, c.s.userRates.RateOf(c.user), "user's"); err != nil {
 		return err
 	}
 	return c.admitAccount(c.who.Account.Canonical)
@@ -105,38 +103,15 @@ func (c *call) admitBucket() error {
 	if c.route != nil && c.route.op == opBulkWrite { // its objects count
 		return nil
 	}
-	if err := tooFast(c.s.bucketRates.Admit(string(c.bucket), c.s.now())); err != nil {
+	rate := c.s.bucketRates.RateOf(string(c.bucket))
+	if err := c.await(c.s.bucketRates, string(c.bucket), rate, "bucket's"); err != nil {
 		return err
 	}
 	if err := c.admitOwner(); err != nil {
 		return err
 	}
 	c.admitted = true
-	c.charge(c.r.ContentLength)
+	c.limitFlow(c.s.userRates.RateOf(c.user))
+	c.limitFlow(rate)
 	return nil
-}
-
-// charge counts bytes of a body for the sender and the bucket of an admitted request.
-func (c *call) charge(bytes int64) {
-	if c.admitted {
-		c.s.userRates.Charge(c.user, bytes, c.s.now())
-		c.s.bucketRates.Charge(string(c.bucket), bytes, c.s.now())
-	}
-}
-
-// chargeAnswer counts the body of the answer that begins.
-func (c *call) chargeAnswer() {
-	if c.s.userRates == nil && c.s.bucketRates == nil || c.r.Method == "HEAD" {
-		return
-	}
-	if n, err := strconv.ParseInt(c.w.Header().Get("Content-Length"), 10, 64); err == nil {
-		c.charge(n)
-	}
-}
-
-func tooFast(wait time.Duration) error {
-	if wait <= 0 {
-		return nil
-	}
-	return &s3.Error{Code: s3.SlowDown, RetryAfterSeconds: int((wait + time.Second - 1) / time.Second)}
 }

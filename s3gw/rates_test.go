@@ -1,9 +1,11 @@
 package s3gw
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,14 +16,22 @@ import (
 type rated struct {
 	*gateway
 	now time.Time
+	// slept is the longest wait of the last request. Waiting takes no time, as if all requests came at once.
+	slept atomic.Int64
 }
 
 func startRated(t *testing.T, r Rates) *rated {
 	w := &rated{now: time.Now()}
 	who := cast(t)
 	w.gateway = start(t, func(o *Options) { o.Credentials, o.Rates, o.Clock = who, &r, func() time.Time { return w.now } })
+	w.server.sleep = func(_ context.Context, d time.Duration) error {
+		w.slept.Store(max(w.slept.Load(), int64(d)))
+		return nil
+	}
 	return w.with(t, "bucket", "quiet")
 }
+
+func noSleep(context.Context, time.Duration) error { return nil }
 
 func (w *rated) with(t *testing.T, names ...string) *rated {
 	for _, name := range names {
@@ -30,59 +40,58 @@ func (w *rated) with(t *testing.T, names ...string) *rated {
 	return w
 }
 
-// ask sends a request as a user and returns its status and after how many seconds it
-// may be sent again.
-func (w *rated) ask(t *testing.T, key, method, target, body string) (int, string) {
+// ask sends a request as a user and returns its status and how long it has waited.
+func (w *rated) ask(t *testing.T, key, method, target, body string) (int, time.Duration) {
 	t.Helper()
+	w.slept.Store(0)
 	a := w.do(t, testCall{method: method, target: target, body: body, key: key, secret: testSecret, at: w.now})
-	if a.status == 503 && method != "HEAD" && a.code != "SlowDown" {
-		t.Errorf("503 %s", a.code)
+	if a.status == 503 && method != "HEAD" && (a.code != "SlowDown" || !strings.Contains(a.body, " per second") || a.header.Get("Retry-After") == "") {
+		t.Errorf("503 without its limit or Retry-After: %s", a.body)
 	}
-	return a.status, a.header.Get("Retry-After")
+	return a.status, time.Duration(w.slept.Load())
 }
 
 func TestRequestsOfUsers(t *testing.T) {
 	w := startRated(t, Rates{User: Rate{RequestsPerSecond: 2}, Users: map[string]Rate{
 		"arn:aws:iam::111:user/reader": {RequestsPerSecond: 0.1}, "arn:aws:iam::222:root": {}}})
-	served := func(key string) (n int, retry string) {
-		for range 20 {
-			status, after := w.ask(t, key, "GET", "/bucket", "")
-			if status == 503 {
-				return n, after
+	served := func(key string) (atOnce, later int, longest time.Duration) {
+		for range 30 {
+			switch status, waited := w.ask(t, key, "GET", "/bucket", ""); {
+			case status == 503:
+			case waited == 0:
+				atOnce++
+			default:
+				later, longest = later+1, waited
 			}
-			n++
 		}
-		return n, ""
+		return atOnce, later, longest
 	}
 	for _, c := range []struct {
-		key   string
-		n     int
-		retry string
-	}{{testKey, 3, "1"}, {testKey, 0, "1"}, {"AKIDREADER", 1, "9"}, {"AKIDOTHER", 20, ""}, {"AKIDNONE", 3, "1"}} {
-		if n, retry := served(c.key); n != c.n || retry != c.retry {
-			t.Errorf("%s: %d served, then wait %q; want %d and %q", c.key, n, retry, c.n, c.retry)
+		key           string
+		after         time.Duration
+		atOnce, later int
+		longest       time.Duration
+	}{
+		{testKey, 0, 3, 20, patience}, {testKey, 0, 0, 0, 0}, {"AKIDREADER", 0, 1, 1, 9 * time.Second}, {"AKIDOTHER", 0, 30, 0, 0}, {"AKIDNONE", 0, 3, 20, patience},
+		{testKey, 500 * time.Millisecond, 0, 1, patience}, {testKey, time.Hour, 3, 20, patience},
+	} {
+		w.now = w.now.Add(c.after)
+		if atOnce, later, longest := served(c.key); atOnce != c.atOnce || later != c.later || longest != c.longest {
+			t.Errorf("%d served at once and %d after up to %v, want %+v", atOnce, later, longest, c)
 		}
-	}
-	w.now = w.now.Add(500 * time.Millisecond)
-	if n, _ := served(testKey); n != 1 {
-		t.Errorf("half a second later: %d", n)
-	}
-	w.now = w.now.Add(time.Hour)
-	if n, _ := served(testKey); n != 3 {
-		t.Errorf("an hour later: %d", n)
 	}
 }
 
 // The requests of IAM and STS count too.
 func TestQueriesOfUsers(t *testing.T) {
-	w := startRated(t, Rates{User: Rate{RequestsPerSecond: 2}})
-	for i, limited := range []bool{false, false, false, true} {
+	w := startRated(t, Rates{User: Rate{RequestsPerSecond: 0.1}})
+	for i, limited := range []bool{false, false, true} {
 		resp, err := w.http.Post(w.url, "application/x-www-form-urlencoded", strings.NewReader("Action=GetCallerIdentity&Version=2011-06-15"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		resp.Body.Close()
-		if (resp.StatusCode == 503) != limited || limited && resp.Header.Get("Retry-After") != "1" {
+		if (resp.StatusCode == 503) != limited || limited && resp.Header.Get("Retry-After") != "9" {
 			t.Errorf("query %d: %s %v", i, resp.Status, resp.Header)
 		}
 	}
@@ -90,30 +99,30 @@ func TestQueriesOfUsers(t *testing.T) {
 
 func TestBytesOfBuckets(t *testing.T) {
 	w := startRated(t, Rates{Bucket: Rate{BytesPerSecond: 1000}, Buckets: map[string]Rate{"quiet": {}}})
-	want := func(method, target, body string, status int, retry string) {
+	want := func(method, target, body string, status, seconds int) {
 		t.Helper()
-		if got, after := w.ask(t, testKey, method, target, body); got != status || after != retry {
-			t.Errorf("%s %s: %d, wait %q; want %d and %q", method, target, got, after, status, retry)
+		if got, waited := w.ask(t, testKey, method, target, body); got != status || waited.Round(time.Millisecond) != time.Duration(seconds)*time.Second {
+			t.Errorf("%s %s: %d after %v; want %d after %d s", method, target, got, waited, status, seconds)
 		}
 	}
-	body := strings.Repeat("x", 3000)
-	want("PUT", "/bucket/k", body, 200, "")
-	want("GET", "/bucket/k", "", 503, "2") // a second was saved up
-	want("PUT", "/bucket/k", "", 503, "2")
-	want("PUT", "/quiet/k", body, 200, "")
-	want("GET", "/quiet/k", "", 200, "")
-	w.now = w.now.Add(2 * time.Second)
-	want("HEAD", "/bucket/k", "", 200, "")
-	want("HEAD", "/bucket/k", "", 200, "") // no body, nothing to count
-	want("GET", "/bucket/k", "", 200, "")
-	want("HEAD", "/bucket/k", "", 503, "3")
-	w.now = w.now.Add(3 * time.Second)
+	body := strings.Repeat("x", 6000)
+	want("PUT", "/bucket/k", body, 200, 5) // a second was saved up
+	want("GET", "/bucket/k", "", 200, 11)
+	want("PUT", "/bucket/k", "", 503, 0)
+	want("PUT", "/quiet/k", body, 200, 0)
+	want("GET", "/quiet/k", "", 200, 0)
+	w.now = w.now.Add(11 * time.Second)
+	want("HEAD", "/bucket/k", "", 200, 0)
+	want("HEAD", "/bucket/k", "", 200, 0) // no body, nothing to count
+	want("GET", "/bucket/k", "", 200, 6)
+	want("HEAD", "/bucket/k", "", 200, 6)
+	w.now = w.now.Add(6 * time.Second)
 	for range 20 { // who may not, uses nothing up
 		if status, _ := w.ask(t, "AKIDNONE", "PUT", "/bucket/k", body); status != 403 {
 			t.Errorf("who may not: %d", status)
 		}
 	}
-	want("HEAD", "/bucket/k", "", 200, "")
+	want("HEAD", "/bucket/k", "", 200, 0)
 }
 
 func TestBytesOfUsers(t *testing.T) {
@@ -121,27 +130,31 @@ func TestBytesOfUsers(t *testing.T) {
 	if status, _ := w.ask(t, testKey, "PUT", "/bucket/k", strings.Repeat("x", 5000)); status != 200 {
 		t.Fatal(status)
 	}
-	for _, target := range []string{"/quiet", "/"} {
-		if status, after := w.ask(t, testKey, "GET", target, ""); status != 503 || after != "4" {
-			t.Errorf("%s: %d, wait %q", target, status, after)
+	before := 4*time.Second - time.Millisecond
+	for _, target := range []string{"/quiet", "/"} { // a listing counts too
+		status, waited := w.ask(t, testKey, "GET", target, "")
+		if status != 200 || waited <= before {
+			t.Errorf("%s: %d after %v", target, status, waited)
 		}
+		before = waited
 	}
-	if status, _ := w.ask(t, "AKIDREADER", "GET", "/bucket/k", ""); status != 200 {
-		t.Errorf("another user: %d", status)
+	if status, waited := w.ask(t, "AKIDREADER", "HEAD", "/bucket/k", ""); status != 200 || waited != 0 {
+		t.Errorf("another user: %d after %v", status, waited)
 	}
 }
 
 // The readers of a website share its bucket's rate, and nobody's.
 func TestRatesOfWebsites(t *testing.T) {
 	for name, r := range map[string]Rates{
-		"bucket": {Buckets: map[string]Rate{"bucket": {RequestsPerSecond: 1}}}, "nobody": {Users: map[string]Rate{anonymousUser: {RequestsPerSecond: 1}}},
+		"bucket": {Buckets: map[string]Rate{"bucket": {RequestsPerSecond: 0.1}}}, "nobody": {Users: map[string]Rate{anonymousUser: {RequestsPerSecond: 0.1}}},
 	} {
 		now := time.Now()
 		g := startReal(t, "bucket", func(o *Options) {
 			o.Rates, o.Clock, o.WebsiteDomains = &r, func() time.Time { return now }, []string{"web.test"}
 		})
 		g.do(t, testCall{method: "PUT", target: "/bucket?website", body: documents["PutBucketWebsite"]}).want(t, 200, "")
-		now = now.Add(10 * time.Second)
+		g.server.sleep = noSleep
+		now = now.Add(100 * time.Second)
 		for i, limited := range []bool{false, false, true} {
 			req, err := http.NewRequest("GET", g.url+"/", nil)
 			if err != nil {

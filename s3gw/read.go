@@ -368,15 +368,19 @@ func (a *answerBody) Write(p []byte) (int, error) {
 	if uint64(len(p)) > a.left {
 		return 0, &s3.Error{Code: s3.InternalError, Err: errors.New("the backend yields more bytes than it was asked for")}
 	}
-	whole := !c.wrote && uint64(len(p)) == a.left && len(p) <= writeStepBytes
+	whole := !c.wrote && uint64(len(p)) == a.left && len(p) <= c.stepBytes(writeStepBytes)
 	if !c.wrote {
 		c.writeHead(a.status)
 	}
 	sent := 0
 	for sent < len(p) {
+		step := c.stepBytes(min(len(p)-sent, writeStepBytes))
+		if err := c.pace(step); err != nil {
+			return sent, &s3.Error{Code: s3.RequestTimeout, Message: "The client stopped reading.", Err: err}
+		}
 		begin := time.Now()
 		c.extendWrite(begin)
-		n, err := c.s.gathers.Write(c.r.Context(), c.w, p[sent:min(len(p), sent+writeStepBytes)], whole)
+		n, err := c.s.gathers.Write(c.r.Context(), c.w, p[sent:sent+step], whole)
 		if c.rec != nil {
 			c.sending += time.Since(begin)
 		}

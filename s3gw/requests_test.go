@@ -425,7 +425,7 @@ func TestHeaderLimits(t *testing.T) {
 }
 
 func TestTooManyRequests(t *testing.T) {
-	g := start(t, func(o *Options) { o.Limits.Requests = 1 }).withBucket(t, "bucket")
+	g := start(t, func(o *Options) { o.Limits.MemoryBytes = 2 * requestBytes }).withBucket(t, "bucket")
 	r := g.request(t, forms[1], testCall{method: "PUT", target: "/bucket/k", body: "hello"})
 	conn, err := net.Dial("tcp", g.addr)
 	if err != nil {

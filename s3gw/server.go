@@ -4,9 +4,9 @@
 //
 // A request goes one way and only this way:
 //
-//	limits    too many requests → 503 SlowDown; header block too large → 400.
-//	          A user's rate is judged when it is known who asks, a bucket's when
-//	          it is known that he may (rates.go)
+//	limits    header block too large → 400. A request waits for its user's rate when
+//	          it is known who asks, for its memory when it is routed (budget.go),
+//	          and for its bucket's rate when it is authorized (rates.go)
 //	verify    sigv4 yields who sent it, or an error; a request that brings no
 //	          credentials at all is nobody's. The
 //	          signature of a POST form is in its fields (form.go): they are read,
@@ -37,7 +37,7 @@
 //	               console.go, signon.go, backend.go (what the store must do),
 //	               workers.go (connects the background work)
 //	request path   server.go, call.go, routes.go, body.go, unreadbody.go (of a rejected request), form.go,
-//	               presigned.go, rates.go, answers.go (other stores' responses),
+//	               presigned.go, budget.go, rates.go, pacing.go, answers.go (other stores' responses),
 //	               jsonlines.go (streamed responses), views.go (the store as one request changes it),
 //	               released.go (the same for a Backend of another module)
 //	authorization  authorize.go, access.go, conditions.go, grants.go, disclosure.go (what a denial covers),
@@ -79,6 +79,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
 	"ashlar"
@@ -92,6 +93,7 @@ import (
 	"ashlar/s3gw/internal/audit/auditlog"
 	"ashlar/s3gw/internal/auth/signon"
 	"ashlar/s3gw/internal/https/tlsgather"
+	"ashlar/s3gw/internal/limits/fairshare"
 	"ashlar/s3gw/internal/limits/ratelimit"
 	"ashlar/s3gw/internal/reports/accesslog"
 	"ashlar/s3gw/internal/reports/delivery"
@@ -111,8 +113,8 @@ import (
 // Limits bound what one gateway spends on its clients. A zero field takes the
 // default.
 type Limits struct {
-	// Requests is how many requests run at once; more get 503 SlowDown. 4096.
-	Requests int
+	// MemoryBytes is what all running requests may hold together; more wait. 1 GiB.
+	MemoryBytes int
 	// Connections is how many connections are open at once; more wait to be
 	// accepted. 16384.
 	Connections int
@@ -141,7 +143,7 @@ type Limits struct {
 }
 
 func (l *Limits) setDefaults() {
-	setDefault(&l.Requests, 4096)
+	setDefault(&l.MemoryBytes, ashlar.GiB)
 	setDefault(&l.Connections, 16384)
 	setDefault(&l.HeaderBytes, 8*ashlar.KiB)
 	setDefault(&l.HeaderTimeout, 2*time.Minute)
@@ -286,6 +288,7 @@ type Server struct {
 	extras
 	verifier *sigv4.Verifier
 	now      func() time.Time
+	sleep    func(context.Context, time.Duration) error
 	region   string
 	// anyRegion takes buckets that are to be in another region.
 	anyRegion bool
@@ -339,7 +342,8 @@ type Server struct {
 	inflight atomic.Int64
 	gathers  tlsgather.Budget
 	streams  ratelimit.Streams
-	bulks    bulkLimits
+	memory   *fairshare.Budget
+	bulks    *semaphore.Weighted // of those that run
 	idSeed   uint64
 	idNext   atomic.Uint64
 
@@ -381,7 +385,7 @@ func New(o Options) *Server {
 	accounts, _ := o.Credentials.(Accounts)
 	o.Limits.setDefaults()
 	s := &Server{
-		outages: rate.Sometimes{Interval: 10 * time.Second}, bulks: newBulkLimits(),
+		outages: rate.Sometimes{Interval: 10 * time.Second}, memory: newMemoryBudget(&o.Limits), bulks: semaphore.NewWeighted(bulksAtOnce), sleep: ashlar.Sleep,
 		backend: o.Backend, now: o.Clock, region: o.Region, anyRegion: o.AnyRegion,
 		defaultCORS: allowOrigins(o.CORSOrigins), hostID: o.HostID, plainKeys: o.PlainKeys, proxies: o.TrustedProxies, log: o.Log, limits: o.Limits, refused: refusedBounds, routes: newRouteTable(routes), idSeed: rand.Uint64(),
 		accounts: accounts, ownership: o.ObjectOwnership, rgw: o.Answers == AnswersRGW, minio: o.Answers == AnswersMinIO,
@@ -460,9 +464,8 @@ func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	c.identify()
 	defer c.drainConnection()
 	defer c.finish()
-	if s.inflight.Add(1) > int64(s.limits.Requests) {
-		c.fail(&s3.Error{Code: s3.SlowDown, RetryAfterSeconds: 1})
-	} else if err := c.run(); err != nil {
+	s.inflight.Add(1)
+	if err := c.run(); err != nil {
 		c.fail(err)
 	}
 }
@@ -520,6 +523,9 @@ func (c *call) dispatch() (err error) {
 	}
 	if c.bulk != nil && !c.fitsBulk() {
 		return s3.E(s3.InvalidRequest, "A bulk write only stores objects: send this operation as a request of its own.")
+	}
+	if err = c.reserve(c.routeBytes()); err != nil {
+		return err
 	}
 	if err = c.checkSteering(); err != nil {
 		return err

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"net/http"
 
-	"ashlar/s3gw/internal/reports/accesslog"
 	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/reports/accesslog"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )

@@ -89,7 +89,7 @@ func (c *call) admitAccount(canonical string) error {
 	if t.GetRequestsPerSecond() == 0 {
 		return err
 	}
-	return tooFast(c.s.tenants.rates.AdmitAt(t.Id, ratelimit.Rate{RequestsPerSecond: t.RequestsPerSecond}, c.s.now()))
+	return c.await(c.s.tenants.rates, t.Id, ratelimit.Rate{RequestsPerSecond: t.RequestsPerSecond}, "account's")
 }
 
 // admitOwner counts an anonymous request against the account that allows it.

@@ -225,7 +225,8 @@ func TestTenantLimits(t *testing.T) {
 
 	rules := exporting["PutBucketNotificationConfiguration"]
 	w.as(t, root, "PUT", "/bucket?notification", rules).want(t, 400, "InvalidArgument")
-	w.manage(t, account.Set, "lab&notify-targets=lake&requests-per-second=1").want(t, 200, "")
+	w.server.sleep = noSleep // the second request waits 9 s, and the third would wait too long
+	w.manage(t, account.Set, "lab&notify-targets=lake&requests-per-second=0.1").want(t, 200, "")
 	w.anonymous(t, "/second/k").want(t, 403, "AccessDenied") // which uses up nothing
 	w.as(t, root, "PUT", "/bucket?notification", rules).want(t, 200, "")
 	w.anonymous(t, "/bucket/key").want(t, 200, "")

@@ -31,8 +31,7 @@ func (c *call) discardBody(e *s3.Error) bool {
 	}
 	// A test's recorder supports no deadline, but its body is in memory.
 	_ = http.NewResponseController(c.w).SetReadDeadline(time.Now().Add(c.s.refused.discard))
-	c.s.inflight.Add(-1) // it holds nothing that others could need
-	defer c.s.inflight.Add(1)
+	c.memory.Release() // it holds nothing that others could need
 	_, err := io.CopyN(io.Discard, c.r.Body, c.s.refused.discardBytes+1)
 	return err == io.EOF
 }

@@ -160,7 +160,7 @@ func TestRejectionEndsBeforeTheDrain(t *testing.T) {
 // TestRejectedBodyHoldsNoPlace: while it is read, others may run.
 func TestRejectedBodyHoldsNoPlace(t *testing.T) {
 	t.Parallel()
-	g := start(t, func(o *Options) { o.Limits.Requests = 1 }).withBucket(t, "bucket")
+	g := start(t, func(o *Options) { o.Limits.MemoryBytes = 2 * requestBytes }).withBucket(t, "bucket")
 	conn := g.keep(t)
 	r := g.request(t, forms[1], testCall{method: "PUT", target: "/nobucket/k", body: "x"})
 	io.WriteString(conn, head(r, "Content-Length: 10\r\nExpect: 100-continue\r\n"))

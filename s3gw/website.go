@@ -56,6 +56,9 @@ func (c *call) serveWebsite(bucket string) (err error) {
 		return err
 	}
 	c.allowOrigin()
+	if err = c.reserve(downloadBytes); err != nil {
+		return err
+	}
 	if err = c.openSession(); err != nil {
 		return err
 	}

@@ -61,7 +61,7 @@ container accepts too, a copy of the volume yields no objects without that key.
 The image also accepts the command and the variables of MinIO: see docs/tasks/replace-minio.md.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			limitHeap()
+			limitContainerHeap()
 			return exit.ByKind(thisContainer(cmd).Serve(cmd.Context()))
 		},
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"math"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -10,12 +11,22 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon"
 )
 
 // heapFloorBytes is how much garbage a service may make between two collections at least.
 // Bodies lie outside Go's heap, which can be so small that the collector would run
 // many times a second. A higher GOGC would also multiply a heap that has grown large.
 const heapFloorBytes = 32 * ashlar.MiB
+
+// limitHeap makes the collector work harder before the process reaches its control group's memory limit,
+// at which the kernel would kill it. The floors count, but take no memory. An operator's GOMEMLIMIT takes
+// precedence, and so does an earlier call.
+func limitHeap(buffers, floors int64) {
+	if bytes, limited := daemon.HeapBytes(buffers); limited && os.Getenv("GOMEMLIMIT") == "" && debug.SetMemoryLimit(-1) == math.MaxInt64 {
+		debug.SetMemoryLimit(bytes + floors*heapFloorBytes)
+	}
+}
 
 // withHeapFloor runs a service with memory beside it that counts as live. Nobody touches it.
 func withHeapFloor(run func() error) error {

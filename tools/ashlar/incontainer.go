@@ -4,7 +4,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
@@ -58,11 +57,7 @@ func useVolumeForScratch() {
 	}
 }
 
-// limitHeap makes the collector work harder before the container reaches its memory limit, at which
-// the kernel would kill it. An operator's GOMEMLIMIT takes precedence.
-func limitHeap() {
-	const floors = 2 * heapFloorBytes // of the daemon and the gateway: they count, but take no memory
-	if bytes, limited := daemon.SharedHeapBytes(container.CountDisks()); limited && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(bytes + floors)
-	}
+// limitContainerHeap is limitHeap for all services in one process.
+func limitContainerHeap() {
+	limitHeap(daemon.BufferBytes(0, container.CountDisks())+daemon.GatewayBufferBytes(), 2)
 }

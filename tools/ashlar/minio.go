@@ -90,7 +90,7 @@ func runAsMinIO(ctx context.Context, args []string) error {
 			if call.Dir != dir || changesProcessVariables(call) || served.Swap(true) {
 				return serveInChild(ctx, call)
 			}
-			limitHeap()
+			limitContainerHeap()
 			c := thisContainer(&cobra.Command{})
 			c.MinIOArgs, c.Environ = call.Args[1:], call.Environ
 			return exit.ByKind(c.Serve(ctx))

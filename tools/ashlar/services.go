@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"os"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -33,6 +34,7 @@ func daemonCommand() *cobra.Command {
 
 // runDaemon tells the daemon, which knows no objects, who refers to stripes.
 func runDaemon(ctx context.Context, cfg daemon.Config, disks func() []string, log *slog.Logger) error {
+	limitHeap(daemon.BufferBytes(int64(cfg.BufferBytes), math.MaxInt16), 1) // it finds its disks later
 	return withHeapFloor(func() error {
 		return daemon.Main(ctx, cfg, daemon.Options{Log: log, Version: version, Disks: disks, References: func(m meta.Store) daemon.References { return store.NewReferences(m) }})
 	})
@@ -48,6 +50,8 @@ func gatewayCommand() *cobra.Command {
 			cfg.KeyringCopyProblem = container.KeyringProblem
 			cfg.AwaitBuckets = container.BucketsWait()
 		}
+		cfg.RequestMemoryBytes = int(daemon.GatewayRequestBytes())
+		limitHeap(daemon.GatewayBufferBytes(), 1)
 		raiseHeapFloor(ctx, daemon.GatewayGarbageBytes(), nil)
 		return withHeapFloor(func() error { return s3gw.Main(ctx, cfg, log) })
 	})
@@ -60,6 +64,7 @@ func placementCommand() *cobra.Command {
 // runPlacement gives the member its log the way its Config takes it.
 func runPlacement(ctx context.Context, cfg placement.Config, log *slog.Logger) error {
 	cfg.Log, cfg.Version, cfg.InContainer = log, version, container.Inside()
+	limitHeap(0, 0)
 	err := placement.Main(ctx, cfg)
 	if ashlar.Is(err, ashlar.Denied) && cfg.HasState() { // an empty directory may still be mounted
 		return permanent(exit.With(exit.Rejected, err))

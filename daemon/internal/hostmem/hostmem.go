@@ -43,15 +43,19 @@ func Gateway(root fs.FS) int64 {
 // Garbage returns how much more heap garbage than usual a gateway may have.
 func Garbage(root fs.FS) int64 { return min(min(ram(root), cgroupLimit(root))/16, ashlar.GiB) }
 
-// Heap returns what the control group's limit leaves to Go's heap in a process with a daemon and a
-// gateway, and false without a limit. The buffers lie outside the heap, and a tenth stays for the
-// program and the kernel. A small limit leaves a third, because the buffers are rarely all in use.
-func Heap(root fs.FS, disks int, usual int64) (int64, bool) {
+// Requests returns what the requests of a gateway may hold: a quarter of the memory, at most 1 GiB.
+// More would only let one gateway ask too much of the daemons.
+func Requests(root fs.FS) int64 { return min(min(ram(root), cgroupLimit(root))/4, ashlar.GiB) }
+
+// Heap returns what the control group's limit leaves to Go's heap, and false without a limit. The
+// buffers lie outside the heap, and a tenth stays for the program and the kernel. A small limit leaves a
+// third, because the buffers are rarely all in use.
+func Heap(root fs.FS, buffers int64) (int64, bool) {
 	limit := cgroupLimit(root)
 	if limit >= ram(root) {
 		return 0, false
 	}
-	return max(limit-limit/10-Buffers(root, disks, usual)-2*Gateway(root), limit/3), true
+	return max(limit-limit/10-buffers, limit/3), true
 }
 
 // ram returns the machine's memory, math.MaxInt64 if it is not known.

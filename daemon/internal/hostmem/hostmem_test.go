@@ -51,7 +51,7 @@ func TestHeapLeavesTheBuffersTheirMemory(t *testing.T) {
 		root := fstest.MapFS{
 			"proc/meminfo": {Data: []byte("MemTotal: 268435456 kB\n")}, "proc/self/cgroup": {Data: []byte("0::/\n")}, "sys/fs/cgroup/memory.max": {Data: []byte(limit)},
 		}
-		if got, limited := Heap(root, 1, 512*ashlar.MiB); got/ashlar.MiB != mib || limited != (mib > 0) {
+		if got, limited := Heap(root, Buffers(root, 1, 512*ashlar.MiB)+2*Gateway(root)); got/ashlar.MiB != mib || limited != (mib > 0) {
 			t.Errorf("a limit of %s leaves %d MiB (%v), want %d", limit, got/ashlar.MiB, limited, mib)
 		}
 	}

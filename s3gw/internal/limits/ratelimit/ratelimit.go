@@ -2,11 +2,12 @@
 // per second (Limiter), and responses that stay open (Streams). Each gateway counts by itself.
 //
 // A Limiter keeps two times for each name: until when its requests, and its bytes, are used up. Each
-// request or body moves that time ahead by its cost, and a request is rejected while either time is in
-// the future. So a body is never slowed down or cut off; the requests after it wait instead.
+// request, and each step of a body, moves that time ahead by its cost, and its caller waits for the time.
 package ratelimit
 
 import (
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 )
@@ -14,7 +15,7 @@ import (
 const (
 	// burst is how much idle time a name can save up, to use its rates faster afterwards.
 	burst = time.Second
-	// costMax is the longest that one body may keep its sender waiting.
+	// costMax is the longest that one charge may keep its sender waiting.
 	costMax = time.Hour
 	// metersMax bounds how many names a Limiter counts at once.
 	metersMax = 16384
@@ -26,12 +27,23 @@ type Rate struct {
 	BytesPerSecond    float64
 }
 
+func (r Rate) String() string {
+	var limits []string
+	if r.RequestsPerSecond > 0 {
+		limits = append(limits, strconv.FormatFloat(r.RequestsPerSecond, 'f', -1, 64)+" requests")
+	}
+	if r.BytesPerSecond > 0 {
+		limits = append(limits, strconv.FormatFloat(r.BytesPerSecond, 'f', -1, 64)+" bytes")
+	}
+	return strings.Join(limits, " and ") + " per second"
+}
+
 // meter says until when a name has used up its rates.
 type meter struct{ requests, bytes time.Time }
 
 func (m *meter) idle(now time.Time) bool { return !m.requests.After(now) && !m.bytes.After(now) }
 
-// Limiter counts names of one kind, such as users. Admit and Charge accept a nil Limiter, which has no limits.
+// Limiter counts names of one kind, such as users. A nil Limiter has no limits.
 type Limiter struct {
 	usual      Rate
 	exceptions map[string]Rate
@@ -48,24 +60,20 @@ func New(usual Rate, exceptions map[string]Rate) *Limiter {
 	return l
 }
 
-func (l *Limiter) rateOf(name string) Rate {
+// RateOf returns the configured rate of a name.
+func (l *Limiter) RateOf(name string) Rate {
+	if l == nil {
+		return Rate{}
+	}
 	if r, ok := l.exceptions[name]; ok {
 		return r
 	}
 	return l.usual
 }
 
-// Admit counts one request and returns zero. If the name has used up its rates, it counts nothing and
-// returns how long the client must wait.
-func (l *Limiter) Admit(name string, now time.Time) (wait time.Duration) {
-	if l == nil {
-		return 0
-	}
-	return l.AdmitAt(name, l.rateOf(name), now)
-}
-
-// AdmitAt is Admit for a name whose rate the caller knows, because it can change at run time.
-func (l *Limiter) AdmitAt(name string, rate Rate, now time.Time) (wait time.Duration) {
+// Admit returns how long a request must wait, and counts it unless that is longer than longest. The
+// caller names the rate, because some can change at run time.
+func (l *Limiter) Admit(name string, rate Rate, now time.Time, longest time.Duration) (wait time.Duration) {
 	if rate == (Rate{}) {
 		return 0
 	}
@@ -78,25 +86,23 @@ func (l *Limiter) AdmitAt(name string, rate Rate, now time.Time) (wait time.Dura
 	if rate.BytesPerSecond > 0 {
 		wait = max(wait, m.bytes.Sub(now))
 	}
-	if wait <= 0 && rate.RequestsPerSecond > 0 {
+	if wait <= longest && rate.RequestsPerSecond > 0 {
 		m.requests = advance(m.requests, 1/rate.RequestsPerSecond, now)
 	}
 	return max(wait, 0)
 }
 
-// Charge counts the bytes of a body, as soon as its length is known.
-func (l *Limiter) Charge(name string, bytes int64, now time.Time) {
-	if l == nil || bytes <= 0 {
-		return
-	}
-	rate := l.rateOf(name).BytesPerSecond
-	if rate <= 0 {
-		return
+// Charge counts bytes of a body, and returns how long it takes until they are within the rate.
+func (l *Limiter) Charge(name string, bytes int, now time.Time) (wait time.Duration) {
+	rate := l.RateOf(name).BytesPerSecond
+	if rate <= 0 || bytes <= 0 {
+		return 0
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	m := l.meterLocked(name, now)
 	m.bytes = advance(m.bytes, float64(bytes)/rate, now)
+	return max(m.bytes.Sub(now), 0)
 }
 
 // advance returns until when a rate is used up after a further cost, in seconds.

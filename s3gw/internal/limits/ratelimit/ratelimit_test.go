@@ -13,12 +13,12 @@ func TestMetersAreBounded(t *testing.T) {
 	l := New(Rate{RequestsPerSecond: 1}, map[string]Rate{"waits": {BytesPerSecond: 1}})
 	l.Charge("waits", 100, now)
 	for i := range 3 * metersMax {
-		l.Admit(fmt.Sprint(i), now)
+		l.Admit(fmt.Sprint(i), l.usual, now, 0)
 	}
 	if n := len(l.mu.meters); n > metersMax {
 		t.Errorf("%d meters", n)
 	}
-	if l.Admit("waits", now) != 99*time.Second {
+	if l.Admit("waits", l.RateOf("waits"), now, 0) != 99*time.Second {
 		t.Error("a name that must wait was forgotten although others were idle")
 	}
 }
