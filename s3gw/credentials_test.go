@@ -2,6 +2,7 @@ package s3gw
 
 import (
 	"cmp"
+	"context"
 	"net/http/httptest"
 	"net/url"
 	"strings"
@@ -126,10 +127,12 @@ func TestInventoryWaitsDuringASuspension(t *testing.T) {
 // Nobody can remove a rule during a suspension, not even one that an intruder has set.
 func TestNothingExpiresDuringASuspension(t *testing.T) {
 	const day = 20 * time.Millisecond
-	w, _ := townWithIdleLog(t, store.Options{Day: day})
+	var tenants *tenancy
+	paused := func(ctx context.Context, owner string) (bool, error) { return tenants.isSuspended(ctx, owner) }
+	w, _ := townWithIdleLog(t, store.Options{Day: day, LifecyclePaused: paused})
 	w.runAudit(t)
 	backend := w.server.replicas
-	backend.PauseLifecycleOf(w.server.tenants.isSuspended)
+	tenants = w.server.tenants
 	root, _ := w.tenant(t, "lab")
 	for bucket, owner := range map[string]credential{"/suspended": root, "/active": rootOfHome} {
 		w.as(t, owner, "PUT", bucket, "").want(t, 200, "")

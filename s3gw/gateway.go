@@ -491,6 +491,8 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	rows := hosts.NewMeta(maps, registry.Shards).Over(registry)
 	storeOpt := store.Options{Log: opt.Log, Region: opt.Region, Day: opt.LifecycleDay, Keys: opt.Keys, QueueMax: opt.QueueMax, Disturbances: opt.Disturbances,
 		CompressNewBuckets: opt.CompressNewBuckets, FreeBytes: freeForMetadata(opt.status())}
+	var gateway *Server
+	storeOpt.LifecyclePaused = func(ctx context.Context, owner string) (bool, error) { return gateway.tenants.isSuspended(ctx, owner) }
 	if opt.Splits != nil {
 		storeOpt.BeginPartitionMoves = opt.Splits.BeginPartitionMoves
 	}
@@ -542,8 +544,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 	}
 	opt.sites = opt.openSites(backend, storeOpt.RecordFormats)
 	opt.recordFormats = storeOpt.RecordFormats
-	gateway := New(opt) // before the jobs, which use its meter
-	backend.PauseLifecycleOf(gateway.tenants.isSuspended)
+	gateway = New(opt) // before the jobs, which use its meter and its accounts
 	if opt.ReportJobs != nil {
 		opt.ReportJobs(func() string { return gateway.failingJob(backend) })
 	}

@@ -56,12 +56,6 @@ func foretellAbort(b *catalog.Bucket, u *Upload) {
 // delete marker, because copies of the bucket would then lack it.
 const SettingAuditLog = catalog.SettingAuditLog
 
-// PauseLifecycleOf keeps the rules from the objects of each account for which paused is true. Call it before
-// RunLifecycle.
-func (s *Store) PauseLifecycleOf(paused func(ctx context.Context, owner string) (bool, error)) {
-	s.expiry.Paused = paused
-}
-
 // RunLifecycle expires what is due, looking every so often, until ctx ends. Any
 // number of Stores may run it: for each shard the one with the lease works, and
 // another takes over when a lease has run out. So an expiry is late by at most

@@ -44,6 +44,8 @@ type Options struct {
 	QueueMax int
 	// FreeBytes, if set, returns the space that is left for metadata. It bounds the queues.
 	FreeBytes func(context.Context) (uint64, error)
+	// LifecyclePaused, if set, reports whether no rule may touch the objects of an account.
+	LifecyclePaused func(ctx context.Context, owner string) (bool, error)
 	// BeginPartitionMoves has the placement quorum set Map.PartitionsMoved. Without it, the Store
 	// cannot begin the cluster's first split or move.
 	BeginPartitionMoves func(context.Context) error
@@ -142,7 +144,7 @@ func New(m meta.Store, stripes wire.Stripes, maps func() *topology.Map, opt Opti
 	s.feeds = changefeed.New(s.catalog)
 	s.expiry = &expiry.Service{
 		DB: s.db, Catalog: s.catalog, Txns: s.txns, AbortUpload: s.abortUpload, AwaitsReplication: awaitsReplication,
-		Counters: &expiry.Counters{},
+		Paused: opt.LifecyclePaused, Counters: &expiry.Counters{},
 	}
 	s.rewrites = &rewrites.Service{
 		DB: s.db, Catalog: s.catalog, Txns: s.txns, Data: s.data, OpenDataKey: s.openDataKey,
