@@ -22,7 +22,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -464,7 +463,7 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	repairs, err := repair.Open(repair.Config{
 		Dir: filepath.Join(h.cfg.Dir, "repair"), Maps: h.place.Map, Dial: h.disksOf,
 		Memory: rebuild, Busy: h.busy, Refers: h.refers(), Owner: h.ownerOf(), MayFree: h.mayFree, ReplaceJournal: h.replaceJournal,
-		Log: h.log, FS: h.machine.FS, Pebble: h.machine.Pebble, Values: run,
+		MoverSkips: h.mover.Skips, Log: h.log, FS: h.machine.FS, Pebble: h.machine.Pebble, Values: run,
 	})
 	if err != nil {
 		return err

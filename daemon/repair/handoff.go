@@ -78,6 +78,26 @@ func (w *work) noteHandedOff(i int, at topology.Seat) {
 	})
 }
 
+// abandoned reports whether piece i stays on its handoff disk until the orphan search frees it. Waiting for it
+// would keep the cluster degraded, and its position incomplete.
+func (w *work) abandoned(i int, at topology.Seat) bool {
+	if w.q.cfg.MoverSkips == nil || time.Now().UnixNano() < w.q.noLookupUntil.Load() {
+		return false
+	}
+	record, err := w.describeAt(i, at)
+	if err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(w.ctx, lookupMax)
+	defer cancel()
+	id := w.job.missed.Stripe
+	skips := w.q.cfg.MoverSkips(ctx, id, record.Owner, record.Written)
+	if ctx.Err() != nil {
+		w.q.noLookupUntil.Store(time.Now().Add(lookupPause).UnixNano())
+	}
+	return skips && (id.IsJournal() || !w.kept(ctx, record.Owner))
+}
+
 func (w *work) forgetHandoffDisk(i int) {
 	w.update(func(j *job) { w.q.setHandedOffLocked(j, j.set.handedOff.Without(i)) })
 }

@@ -209,6 +209,37 @@ func TestAPieceOnAHandoffDiskCountsWhileItIsThere(t *testing.T) {
 	})
 }
 
+func TestRepairDoesNotWaitForAPieceThatTheMoverSkips(t *testing.T) {
+	for name, c := range map[string]struct {
+		skips   bool
+		mayFree func(context.Context, ashlar.BucketID, string) error
+		queued  bool
+	}{
+		"orphan":      {skips: true},
+		"in use":      {queued: true},
+		"kept orphan": {skips: true, mayFree: keepAll, queued: true},
+	} {
+		playOn(t, name, 10, func(t *testing.T, s *scene) {
+			s.cfg.Refers, s.cfg.MayFree = rows(!c.skips, nil), c.mayFree
+			s.cfg.MoverSkips = func(_ context.Context, id ashlar.StripeID, owner ashlar.Owner, written time.Time) bool {
+				return c.skips && id == s.x.ID && owner == s.x.Owner && written.Equal(s.x.Written)
+			}
+			s.Store(s.x, 0, 1, 2, 3, 4, 6)
+			s.open()
+			miss := s.missed(5)
+			miss.HandedOff = miss.HandedOff.With(5, s.Disks[6].ID)
+			s.q.Take(miss)
+			sleep(time.Hour)
+			if got := s.q.Stats(); (got.Queued > 0) != c.queued || s.q.Waits(0, 5) != c.queued {
+				t.Errorf("queued should be %t: %+v", c.queued, got)
+			}
+			if got := s.Holders(s.x.Key(5)); !slices.Equal(got, []int{6}) {
+				t.Errorf("the piece is on %v", got)
+			}
+		})
+	}
+}
+
 func TestHandedOffPiecesDoNotFillTheQueue(t *testing.T) {
 	withHandedOffStripe(t, "", func(t *testing.T, s *scene, report func(ashlar.StripeID)) {
 		ids := make([]ashlar.StripeID, handedOffMax)

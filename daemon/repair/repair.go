@@ -104,6 +104,9 @@ type Config struct {
 	// MayFree fails while the stripes of a key are kept although no row refers to them. They are then
 	// repaired like any others. Nil: none are kept.
 	MayFree func(ctx context.Context, bucket ashlar.BucketID, key string) error
+	// MoverSkips reports whether a stripe is an orphan, whose pieces no mover brings to their positions. Unlike
+	// Refers, it knows which stripes the journal needs. Nil: none is.
+	MoverSkips func(ctx context.Context, id ashlar.StripeID, owner ashlar.Owner, written time.Time) bool
 	// Owner finds out whose a stripe is that has no readable record. It does not block:
 	// looked is false until it knows. Nil: nobody knows.
 	Owner func(ashlar.StripeID) (owner ashlar.Owner, refers, looked bool)
