@@ -138,8 +138,11 @@ func TestNothingExpiresDuringASuspension(t *testing.T) {
 		w.as(t, owner, "PUT", bucket, "").want(t, 200, "")
 		w.as(t, owner, "PUT", bucket+"/key", "x").want(t, 200, "")
 		w.as(t, owner, "PUT", bucket+"?lifecycle", `<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/>
-			<Expiration><Days>1</Days></Expiration></Rule></LifecycleConfiguration>`).want(t, 200, "")
+			<Expiration><Days>1</Days></Expiration>
+			<AbortIncompleteMultipartUpload><DaysAfterInitiation>1</DaysAfterInitiation></AbortIncompleteMultipartUpload>
+			</Rule></LifecycleConfiguration>`).want(t, 200, "")
 	}
+	upload := "/suspended/big?uploadId=" + w.as(t, root, "POST", "/suspended/big?uploads", "").field("UploadId")
 	expireAfterTwoDays := func() {
 		t.Helper()
 		time.Sleep(2 * day)
@@ -153,7 +156,9 @@ func TestNothingExpiresDuringASuspension(t *testing.T) {
 	w.as(t, rootOfHome, "GET", "/active/key", "").want(t, 404, "NoSuchKey")
 	w.manage(t, account.Resume, "lab").want(t, 200, "")
 	w.as(t, root, "GET", "/suspended/key", "").want(t, 200, "")
+	w.as(t, root, "GET", upload, "").want(t, 200, "")
 	expireAfterTwoDays()
+	w.as(t, root, "GET", upload, "").want(t, 404, "NoSuchUpload")
 	w.as(t, root, "GET", "/suspended/key", "").want(t, 404, "NoSuchKey")
 }
 

@@ -1,6 +1,7 @@
 package expiry
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -46,6 +47,9 @@ func (s *Service) replanUpload(ctx context.Context, b *catalog.Bucket, pt metadb
 	}
 	abort := life.Abort(key, rowconv.FromNS(m.StartedNs), s.Txns.Days)
 	if abort.Reached(s.DB.Now()) {
+		if paused, err := s.isPaused(ctx, b); paused || err != nil {
+			return cmp.Or(err, storeerr.ErrIdle)
+		}
 		switch err = s.AbortUpload(ctx, b.Name, key, id.String(), &life); {
 		case err == nil:
 			s.Aborted.Add(1)
