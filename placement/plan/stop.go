@@ -61,7 +61,7 @@ func Stopping(m *topology.Map, f health.Facts, hosts, members []string) (Stop, e
 		s.Survives.After = s.Survives.After.Worst(health.Survival{Disks: r.Disks - up, Hosts: r.Hosts - up, Zones: r.Zones - len(zones)})
 	}
 	because(f.Unchecked > 0 || f.Check.Pending, "the consistency check after the last change is not finished: `ashlar status` shows it")
-	because(now.Verifying != nil, "the last rebuild is still being verified: %v", now.Verifying)
+	because(now.Verifying != nil && up > 0, "the last rebuild is still being verified: %v", now.Verifying)
 	voting, leaving := 0, 0
 	for _, member := range f.Members {
 		voting += one(member.Voting)

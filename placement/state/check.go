@@ -102,7 +102,7 @@ func (s *Machine) needBothChecks() {
 
 // forgetQueue notes that what a host had queued for repair may be lost.
 func (s *Machine) forgetQueue(id ashlar.HostID) {
-	if mem := s.heard[id]; mem != nil && mem.repairPieces > 0 {
+	if mem := s.heard[id]; mem != nil && (mem.repairPieces > 0 || mem.survives != nil) {
 		s.check.bound = worst(s.check.bound, mem.survives)
 		s.needCheck()
 	}
