@@ -2,8 +2,9 @@ package striperefs
 
 // The check of a trash entry need not read its key's history, because few rows can matter to the entry:
 //
-//   - A write passes from parts to one version, and stays under that version's id. The only exception is the
-//     null version, which gets a new id when it is copied onto itself.
+//   - A write passes from parts to one version, and stays under that version's id. The null version gets a new id
+//     when it is copied onto itself. So does a version that a standby dooms because the primary has other content
+//     under its id; its writes are in no entry yet, and are meant to go.
 //   - A recovery uses the entry's pieces in place of that version's, after a rewrite, or in place of a lost
 //     current version (package rowrepair). An overwrite replaces only a null version, by another one.
 //
