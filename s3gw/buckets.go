@@ -33,6 +33,9 @@ type document struct {
 // document reads the whole XML body of a request, verified. It is read once.
 func (c *call) document() ([]byte, error) {
 	if c.doc == nil && c.body == nil {
+		if err := c.reserveForRoute(); err != nil {
+			return nil, err
+		}
 		if err := c.openBody(); err != nil {
 			return nil, err
 		}

@@ -100,6 +100,14 @@ func (c *call) reserve(bytes int64) (err error) {
 	return err
 }
 
+// reserveForRoute comes after authorization and the rates, so that a request that waits or is denied holds little.
+func (c *call) reserveForRoute() error {
+	if bytes := c.routeBytes(); bytes > 0 {
+		return c.reserve(bytes)
+	}
+	return nil
+}
+
 // reserveMore is for a request that learns its size as it reads. It cannot wait.
 func (c *call) reserveMore(bytes int64) error {
 	if c.memory == nil || !c.memory.Grow(bytes) {

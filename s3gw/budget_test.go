@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/s3gw/bulk"
 	"ashlar/s3gw/internal/limits/fairshare"
 )
 
@@ -94,4 +95,28 @@ func TestBodiesFlowAtTheirRate(t *testing.T) {
 			t.Errorf("%s took %v, want %v", c.method, last, want)
 		}
 	}
+}
+
+func TestWaitingForABucketsRateHoldsLittle(t *testing.T) {
+	w := startRated(t, Rates{Bucket: Rate{RequestsPerSecond: 0.1}})
+	held := make(chan int64, 1)
+	w.server.sleep = func(context.Context, time.Duration) error {
+		bytes, _ := w.server.memory.Load()
+		held <- bytes
+		return nil
+	}
+	for range 2 {
+		w.serve(w.request(t, forms[0], testCall{method: "GET", target: "/bucket", at: w.now}))
+	}
+	if len(held) != 1 || <-held != requestBytes {
+		t.Error("the second listing did not wait, or held the memory for its page meanwhile")
+	}
+}
+
+func TestBulkWriteIsServedWhileABodyIsPaced(t *testing.T) {
+	g := startReal(t, "bucket", func(o *Options) { o.Rates = &Rates{User: Rate{BytesPerSecond: 1000}} })
+	g.server.sleep = noSleep
+	g.do(t, testCall{method: "PUT", target: "/bucket/first", body: strings.Repeat("x", 6000)}).want(t, 200, "")
+	g.do(t, testCall{method: "POST", target: "/bucket?" + bulk.Subresource, body: oneInBulk}).want(t, 200, "")
+	g.do(t, testCall{method: "HEAD", target: "/bucket/key"}).want(t, 200, "")
 }

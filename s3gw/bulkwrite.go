@@ -98,7 +98,7 @@ func (c *call) writeOne(shared *store.SharedCommits, o *bulk.Object) *call {
 	auth.Payload = sigv4.Payload{} // it is verified
 	one := &call{
 		s: c.s, w: headersOnly{}, r: c.requestFor(o), ctx: c.ctx, id: c.s.newRequestID(), started: time.Now(), client: c.client,
-		auth: &auth, who: c.who, bucket: c.bucket, session: c.session, bulk: shared,
+		auth: &auth, who: c.who, bucket: c.bucket, session: c.session, bulk: shared, prepaid: c.admitted,
 	}
 	one.watch()
 	defer one.finish()

@@ -69,6 +69,7 @@ type call struct {
 	admitted bool
 	// flowStep is how many bytes of a body flow between two waits for a rate; 0 without a limit.
 	flowStep int
+	prepaid  bool            // its bytes were charged as those of an archive
 	memory   *fairshare.Hold // nil until reserve, and for an object of a bulk write
 
 	doc   *document // the body as a document, once it was read

@@ -58,7 +58,7 @@ func (c *call) runAdmin() (err error) {
 		return err
 	}
 	c.route = &route{op: "Admin" + found.Name}
-	if err = c.reserve(s3.DocumentMemory(c.lengthWithin(minioadmin.BodyBytesMax))); err != nil {
+	if err = c.reserve(0); err != nil {
 		return err
 	}
 	if found.Changes() {

@@ -17,16 +17,14 @@ const stepsPerSecond = 64
 
 // await waits for the request's turn in a rate. Whose names the limit for a rejection.
 func (c *call) await(l *ratelimit.Limiter, name string, rate ratelimit.Rate, whose string) error {
-	longest := patience
-	if c.bulk != nil { // it would keep the bulk writes of others from running
-		longest = 0
-	}
-	wait := l.Admit(name, rate, c.s.now(), longest)
+	wait := l.Admit(name, rate, c.s.now(), patience)
 	switch {
 	case wait == 0:
 		return nil
-	case wait > longest:
-		return slowDown(wait-longest, fmt.Sprintf("The %s limit of %s is exceeded, and too many requests wait for it. Send fewer at once.", whose, rate))
+	case wait > patience:
+		return slowDown(wait-patience, fmt.Sprintf("The %s limit of %s is exceeded, and too many requests wait for it. Send fewer at once.", whose, rate))
+	case c.bulk != nil: // it would keep the bulk writes of others from running, so the client's next request waits
+		return nil
 	}
 	if c.memory == nil {
 		if err := c.reserve(0); err != nil {
@@ -38,7 +36,7 @@ func (c *call) await(l *ratelimit.Limiter, name string, rate ratelimit.Rate, who
 
 // limitFlow makes the request's bodies keep to a rate of bytes.
 func (c *call) limitFlow(rate ratelimit.Rate) {
-	if rate.BytesPerSecond == 0 {
+	if rate.BytesPerSecond == 0 || c.prepaid {
 		return
 	}
 	step := int(min(max(rate.BytesPerSecond/stepsPerSecond, ashlar.KiB), writeStepBytes))

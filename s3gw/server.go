@@ -5,8 +5,8 @@
 // A request goes one way and only this way:
 //
 //	limits    header block too large → 400. A request waits for its user's rate when
-//	          it is known who asks, for its memory when it is routed (budget.go),
-//	          and for its bucket's rate when it is authorized (rates.go)
+//	          it is known who asks, and for its bucket's rate and its memory when it is
+//	          authorized (rates.go, budget.go)
 //	verify    sigv4 yields who sent it, or an error; a request that brings no
 //	          credentials at all is nobody's. The
 //	          signature of a POST form is in its fields (form.go): they are read,
@@ -524,7 +524,7 @@ func (c *call) dispatch() (err error) {
 	if c.bulk != nil && !c.fitsBulk() {
 		return s3.E(s3.InvalidRequest, "A bulk write only stores objects: send this operation as a request of its own.")
 	}
-	if err = c.reserve(c.routeBytes()); err != nil {
+	if err = c.reserve(0); err != nil {
 		return err
 	}
 	if err = c.checkSteering(); err != nil {
@@ -554,6 +554,9 @@ func (c *call) dispatch() (err error) {
 	}
 	c.admit()
 	if c.body == nil { // a condition of a policy may have asked for a document
+		if err = c.reserveForRoute(); err != nil {
+			return err
+		}
 		if err = c.openBody(); err != nil {
 			return err
 		}
