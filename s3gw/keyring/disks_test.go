@@ -275,6 +275,7 @@ func TestAReplacedSecretSealsAgainOnlyByCommand(t *testing.T) {
 			s.setSecret(g, "third secret") // so the gateway cannot open the version that it replaces
 			s.start(g)
 			noError(t, g.Check(t.Context()))
+			time.Sleep(undoWithin)
 			if returns != "by a reload" {
 				s.kill(g)
 			}
@@ -302,6 +303,81 @@ func TestAReplacedSecretSealsAgainOnlyByCommand(t *testing.T) {
 			s.setSecret(g, "fourth secret")
 			want("fourth secret", false)
 		})
+	}
+}
+
+// wantSecret checks that the disks come to need a secret, and that no running gateway reports a problem.
+func (s *site) wantSecret(secret string) {
+	s.t.Helper()
+	time.Sleep(time.Minute)
+	if s.recovered(secret) == "" {
+		s.t.Fatalf("the %s does not open the disks", secret)
+	}
+	for _, g := range s.gateways {
+		if g.stop != nil && g.Report().DiskKeysProblem != "" {
+			s.t.Fatalf("with the %s, %s reports %q", secret, g.name, g.Report().DiskKeysProblem)
+		}
+	}
+}
+
+func TestAMistypedSecretIsUndoneWithoutACommand(t *testing.T) {
+	for _, restarts := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, line(KindS3, "first"), 1)
+			g := s.gateways[0]
+			s.start(g)
+			s.wantSecret("first secret")
+			s.setSecret(g, "second secret")
+			time.Sleep(undoWithin - 2*time.Minute) // the typos come just before this change is final
+			for _, secret := range []string{"typo", "other typo", "second secret", "typo", "second secret"} {
+				if restarts {
+					s.kill(g)
+					g.name += "x" // as a new container may have
+				}
+				s.setSecret(g, secret)
+				if restarts {
+					s.start(g)
+				}
+				s.wantSecret(secret)
+			}
+			s.setSecret(g, "first secret")
+			time.Sleep(time.Minute)
+			if problem := g.Report().DiskKeysProblem; s.recovered("second secret") == "" || !IsReplacedSecret(problem) {
+				t.Errorf("the typos have let an older secret return: %q", problem)
+			}
+		})
+	}
+}
+
+func TestARollingChangeOfTheSecretNeedsNoCommand(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, line(KindS3, "first"), 2)
+		early, late := s.gateways[0], s.gateways[1]
+		s.start(early)
+		s.wantSecret("first secret")
+		s.start(late)
+		s.setSecret(early, "second secret")
+		versions := s.maps().Keys.Version
+		time.Sleep(10 * time.Minute)
+		if s.maps().Keys.Version != versions || s.recovered("second secret") == "" || late.Report().DiskKeysProblem == "" {
+			t.Fatalf("while both run: version %d after %d; %+v", s.maps().Keys.Version, versions, late.Report())
+		}
+		s.kill(early)
+		s.wantSecret("first secret")
+		s.start(early)
+		time.Sleep(2 * undoWithin)
+		s.setSecret(late, "second secret")
+		s.wantSecret("second secret")
+	})
+}
+
+func TestAReturnToleratesOnlyASmallClockError(t *testing.T) {
+	now := time.Now()
+	h := secretHistory{}.with(1, now).with(2, now)
+	for offset, want := range map[time.Duration]bool{-2 * undoWithin: false, -time.Minute: true, undoWithin - time.Minute: true, undoWithin: false} {
+		if got := h.mayReturn(1, now.Add(offset)); got != want {
+			t.Errorf("%v after the change: %t", offset, got)
+		}
 	}
 }
 

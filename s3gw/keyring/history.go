@@ -2,21 +2,28 @@ package keyring
 
 // A secret's file can go back in time alone, and a gateway cannot tell an old secret from a new one. So the
 // data disks remember the secrets that have sealed them, and only an operator returns to one of those.
+// But a mistyped secret seals them too, so a recent change can be undone.
 
 import (
 	"encoding/binary"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"ashlar/s3gw/internal/auth/kdf"
 	"ashlar/s3gw/sse"
 )
 
-const historyMax = 200
+const (
+	historyMax = 200
+	// undoWithin is how long after its replacement a secret may return without a command.
+	undoWithin = time.Hour
+)
 
-var errReplacedSecret = errors.New("its root secret or recovery-secret-file is one that was replaced, so the disks keep the later one: " +
-	"write that into the file, or return to the earlier one with `ashlar keyring forget --accept-earlier-secret`")
+var errReplacedSecret = errors.New("its root secret or recovery-secret-file is one that was replaced, and only the later one opens the disks: " +
+	"if the earlier one is right, run `ashlar keyring forget --accept-earlier-secret`; if the later one is, write that into the file")
 
 // IsReplacedSecret reports whether a health.GatewayReport.DiskKeysProblem waits for Roster.Overwrite.
 func IsReplacedSecret(problem string) bool {
@@ -28,6 +35,8 @@ type secretHistory struct {
 	Salt []byte `json:"salt"`
 	// Digests open nothing, and are as slow to test as the sealed keys. The last is that of the present secret.
 	Digests []uint64 `json:"digests"`
+	// Replaced says when the secrets that may still return were replaced, by the clock of the gateway that did it.
+	Replaced map[uint64]time.Time `json:"replaced,omitempty"`
 }
 
 // hasReplaced reports whether the secret of a digest has sealed an earlier version, but not the present one.
@@ -36,10 +45,32 @@ func (h secretHistory) hasReplaced(digest uint64) bool {
 	return i >= 0 && i < len(h.Digests)-1
 }
 
+// mayReturn reports whether a secret was replaced recently. A time far in the future, from a wrong clock, is not recent.
+func (h secretHistory) mayReturn(digest uint64, now time.Time) bool {
+	at, ok := h.Replaced[digest]
+	return ok && now.Sub(at).Abs() < undoWithin
+}
+
 // with returns the history of the next version.
-func (h secretHistory) with(digest uint64) secretHistory {
-	all := append(slices.DeleteFunc(slices.Clone(h.Digests), func(d uint64) bool { return d == digest }), digest)
-	return secretHistory{h.Salt, all[max(len(all)-historyMax, 0):]}
+func (h secretHistory) with(digest uint64, now time.Time) secretHistory {
+	all := slices.Clone(h.Digests)
+	replaced := map[uint64]time.Time{}
+	switch {
+	case !h.hasReplaced(digest):
+		maps.Copy(replaced, h.Replaced)
+		if len(all) > 0 {
+			replaced[all[len(all)-1]] = now.UTC().Truncate(time.Second)
+		}
+	case h.mayReturn(digest, now):
+		// The later secrets count as new again: this may be only a gateway that a rolling change has not reached yet.
+		all = all[:slices.Index(all, digest)]
+		maps.Copy(replaced, h.Replaced)
+	} // otherwise an operator has chosen the secret, which no gateway undoes
+	all = append(slices.DeleteFunc(all, func(d uint64) bool { return d == digest }), digest)
+	all = all[max(len(all)-historyMax, 0):]
+	next := secretHistory{h.Salt, all, replaced}
+	maps.DeleteFunc(replaced, func(d uint64, _ time.Time) bool { return !next.hasReplaced(d) || !next.mayReturn(d, now) })
+	return next
 }
 
 // digester keeps the last digest, because each takes a slow derivation.
@@ -72,8 +103,9 @@ func (k *diskKeeper) nextHistory(version uint64, s *Sealed, secret Secret) (secr
 	if err != nil {
 		return history, err
 	}
-	if roster := k.view.Load().roster; history.hasReplaced(digest) && (roster == nil || roster.Overwrite != version) {
+	now, roster := time.Now(), k.view.Load().roster
+	if history.hasReplaced(digest) && !history.mayReturn(digest, now) && (roster == nil || roster.Overwrite != version) {
 		return history, errReplacedSecret
 	}
-	return history.with(digest), nil
+	return history.with(digest, now), nil
 }
