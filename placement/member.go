@@ -151,8 +151,9 @@ type Member struct {
 	lis    net.Listener
 	peers  peers
 	moment *moments.Run
-	// copied is when it has found that its directory was copied while it ran, or zero.
-	copied time.Time
+	copied bool // its directory was copied while it ran, and this is the first start since
+	// uncheckedSince is when this start or an earlier one has found such a copy. It is zero if a data check had ended since.
+	uncheckedSince time.Time
 
 	// blank: there was no state when the member started, and it joined no quorum.
 	blank   atomic.Bool
@@ -247,9 +248,7 @@ func (m *Member) open() (err error) {
 	if err := m.serveMetrics(); err != nil {
 		return err
 	}
-	if moments.Placement.CopiedInUse(m.cfg.Dir) {
-		m.copied = time.Now()
-	}
+	m.copied, m.uncheckedSince = moments.Placement.CopiedInUse(m.cfg.Dir), moments.Placement.UncheckedSince(m.cfg.Dir)
 	m.moment, err = moments.Placement.Begin(m.cfg.Dir) // its write also tests the volume
 	if volumefault.Is(err) {
 		return volumeFails(&m.cfg, err.Error())

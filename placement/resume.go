@@ -51,7 +51,7 @@ func (m *Member) openState() error {
 	d, err := readDirectory(&m.cfg)
 	switch {
 	case err == nil:
-		if !m.copied.IsZero() && len(d.Mark.Members) == 1 {
+		if m.copied && len(d.Mark.Members) == 1 {
 			// The file may have been copied after the log. No member could rebuild this one, and the
 			// daemons compare its cluster map with the one on their disks.
 			_ = os.Remove(acknowledgedFile(&m.cfg))

@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"ashlar"
+	"ashlar/internal/moments"
 )
 
 // The store of a member holds one map, and those that were written since the last compaction. Its file
@@ -30,6 +31,7 @@ const (
 func (m *Member) tend() {
 	var preallocated int64
 	var erasure secretErasure
+	unchecked := !m.uncheckedSince.IsZero()
 	for m.ctx.Err() == nil {
 		preallocated = m.preallocateStore(preallocated)
 		if err := m.readOwnRoster(m.ctx); err != nil && m.ctx.Err() == nil {
@@ -43,6 +45,9 @@ func (m *Member) tend() {
 		}
 		if err := m.eraseAlertSecrets(&erasure); err != nil && m.ctx.Err() == nil {
 			m.log.Warn("the member's store may still have the unencrypted secrets of alerts", "error", err)
+		}
+		if sched := m.sched.Load(); unchecked && sched != nil && sched.view.Load().facts.Check.Counted.After(m.uncheckedSince) {
+			unchecked = moments.Placement.CopyChecked(m.cfg.Dir) != nil // the next turn tries again
 		}
 		ashlar.Sleep(m.ctx, ashlar.PollPause(m.ctx, tendEvery))
 	}

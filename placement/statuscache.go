@@ -63,7 +63,7 @@ func (s *scheduler) judge() (*judged, error) {
 	}
 	j.status = s.m.worded(s.verdict.walked.Judge(j.facts))
 	// A copy of a running store can lack any object, and only its first data check tells.
-	if j.status.Verdict == health.Repairing && j.status.CheckPending && j.facts.Check.Counted.Before(s.m.copied) {
+	if j.status.Verdict == health.Repairing && j.status.CheckPending && j.facts.Check.Counted.Before(s.m.uncheckedSince) {
 		j.status.Verdict = health.Degraded
 	}
 	var err error

@@ -71,9 +71,15 @@ func (s Service) restoredSince(dir string, began time.Time) bool {
 }
 
 // UncheckedCopy is like CopiedInUse, but stays true through starts and stops until CopyChecked.
-func (s Service) UncheckedCopy(dir string) bool {
+func (s Service) UncheckedCopy(dir string) bool { return !s.UncheckedSince(dir).IsZero() }
+
+// UncheckedSince returns when an unchecked copy was recognized, or else zero.
+func (s Service) UncheckedSince(dir string) time.Time {
 	inv, _ := s.readInventory(dir) // see CopiedInUse
-	return inv.Unchecked || s.CopiedInUse(dir)
+	if s.CopiedInUse(dir) || inv.Unchecked && inv.Found.IsZero() {
+		return time.Now()
+	}
+	return inv.Found
 }
 
 // CopyChecked records that a data check has found what the copy lacks.
@@ -82,6 +88,6 @@ func (s Service) CopyChecked(dir string) error {
 	if err != nil || !inv.Unchecked {
 		return err
 	}
-	inv.Unchecked = false
+	inv.Unchecked, inv.Found = false, time.Time{}
 	return s.writeInventory(dir, inv)
 }

@@ -52,6 +52,8 @@ type inventory struct {
 	Stopped  bool      `json:"stopped"`
 	// Unchecked says that a run has begun on a copy that was in use, and that no data check has ended since.
 	Unchecked bool `json:"unchecked,omitempty"`
+	// Found is when the first such run began.
+	Found time.Time `json:"found,omitzero"`
 	// Files has the length of each.
 	Files map[string]int64 `json:"files,omitempty"`
 }
@@ -126,7 +128,8 @@ func (s Service) Begin(dir string) (*Run, error) {
 		return nil, err
 	}
 	_ = unix.Flock(int(held.Fd()), unix.LOCK_SH|unix.LOCK_NB) // not all file systems lock directories
-	return &Run{s, held}, s.advance(dir, inventory{Unchecked: s.onDisks && s.UncheckedCopy(dir)})
+	found := s.UncheckedSince(dir)
+	return &Run{s, held}, s.advance(dir, inventory{Unchecked: !found.IsZero(), Found: found})
 }
 
 // Stopped records the files, once all stores are closed.
@@ -142,7 +145,7 @@ func (r *Run) Stopped() error {
 	if err != nil {
 		return err
 	}
-	return r.service.advance(r.dir.Name(), inventory{Stopped: true, Unchecked: begun.Unchecked, Files: files})
+	return r.service.advance(r.dir.Name(), inventory{Stopped: true, Unchecked: begun.Unchecked, Found: begun.Found, Files: files})
 }
 
 // Close ends the run. It may be called again.
