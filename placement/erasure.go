@@ -52,6 +52,16 @@ func (m *Member) eraseAlertSecrets(e *secretErasure) error {
 	if err != nil || len(stored.Kvs) > 0 && plainAlertSecret.Match(stored.Kvs[0].Value) { // the leader is about to seal it
 		return err
 	}
+	return m.tryErasure(ctx, e, stored.Header.GetRevision())
+}
+
+// tryErasure keeps a failure in the health status until the secrets are gone.
+func (m *Member) tryErasure(ctx context.Context, e *secretErasure, revision int64) (err error) {
+	defer func() {
+		if err != nil || e.ended {
+			m.alerts.SetErasure(err)
+		}
+	}()
 	if e.ended = !m.hasPlainAlertSecrets(); e.ended {
 		return nil
 	}
@@ -61,9 +71,9 @@ func (m *Member) eraseAlertSecrets(e *secretErasure) error {
 		return errors.New("its volume is nearly full: free " + ashlar.FormatSize(16*walSegmentBytes))
 	}
 	if e.ended = e.tries == erasureTriesMax; e.ended {
-		return errors.New("they could not be erased: change them")
+		return errors.New("they are still in its files: change them, and mute this with ashlar alert mute")
 	}
-	if err := m.replaceEngineFiles(ctx, stored.Header.GetRevision()); err != nil {
+	if err := m.replaceEngineFiles(ctx, revision); err != nil {
 		return err
 	}
 	e.tries++

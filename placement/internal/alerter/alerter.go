@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/secrets"
 	"ashlar/placement/alert"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -69,6 +70,9 @@ type Alerter struct {
 
 	changing               sync.Mutex // held while the policy is read from the quorum or written there
 	policyFile, ledgerFile file
+	// lockedAt is since when the member cannot open lockedRevision of the policy. Both need changing to be held.
+	lockedAt       time.Time
+	lockedRevision int64
 
 	mu struct {
 		sync.Mutex
@@ -76,6 +80,9 @@ type Alerter struct {
 		ledger ledger
 		// lostAt is when the member noticed that the cluster had settings, of which no copy is left.
 		lostAt time.Time
+		// unerased says why the member's files still have unencrypted secrets. It is zero if nothing has failed.
+		unerased       failure
+		othersUnerased []failure
 		// sender is the result of the last election, and delivering is set while messages are in flight.
 		sender, delivering bool
 		// others were ready at the last election.
@@ -118,6 +125,10 @@ func (a *Alerter) Run(ctx context.Context) {
 
 func (a *Alerter) round(ctx context.Context, elapsed time.Duration, ping bool) {
 	if a.policy().empty() {
+		if a.quorum.Leads() && !secrets.IsCurrent(nil) { // there is a key, and the secrets of earlier alerts may be left
+			replies, _ := a.quorum.Exchange(ctx, a.ownShare())
+			a.hearErasures(replies)
+		}
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		clear(a.mu.ledger.Watched)
@@ -149,18 +160,19 @@ func (a *Alerter) round(ctx context.Context, elapsed time.Duration, ping bool) {
 type share struct {
 	Member string `json:"member"`
 	// Ready: it has a policy. Leads: it is the placement leader.
-	Ready      bool   `json:"ready"`
-	Leads      bool   `json:"leads"`
-	Sender     bool   `json:"sender"`
-	Delivering bool   `json:"delivering"`
-	Ledger     ledger `json:"ledger"`
+	Ready      bool    `json:"ready"`
+	Leads      bool    `json:"leads"`
+	Sender     bool    `json:"sender"`
+	Delivering bool    `json:"delivering"`
+	Ledger     ledger  `json:"ledger"`
+	Unerased   failure `json:"unerased,omitzero"`
 }
 
 func (a *Alerter) ownShare() []byte {
 	leads := a.quorum.Leads()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return encode(share{a.cfg.Name, !a.mu.policy.empty(), leads, a.mu.sender, a.mu.delivering, a.mu.ledger})
+	return encode(share{a.cfg.Name, !a.mu.policy.empty(), leads, a.mu.sender, a.mu.delivering, a.mu.ledger, a.mu.unerased})
 }
 
 // Share takes in another member's share, and returns this member's.
@@ -188,6 +200,7 @@ func (a *Alerter) adopt(text []byte) (other share) {
 // elect reports whether this member sends in this round.
 func (a *Alerter) elect(ctx context.Context) (sender bool, silent []string) {
 	replies, silent := a.quorum.Exchange(ctx, a.ownShare())
+	a.hearErasures(replies)
 	leads, sender := a.quorum.Leads(), true
 	var others []string
 	for _, reply := range replies {
@@ -315,6 +328,11 @@ func (a *Alerter) Facts() (facts health.Alerts) {
 	if !a.mu.lostAt.IsZero() {
 		facts.Failures = append(facts.Failures, health.AlertFailure{Destination: "delivery of alerts", Member: a.cfg.Name, Since: a.mu.lostAt,
 			Why: "their settings were lost with the placement members"})
+	}
+	for _, f := range append([]failure{a.mu.unerased}, a.mu.othersUnerased...) {
+		if f.Why != "" {
+			facts.Failures = append(facts.Failures, health.AlertFailure(f))
+		}
 	}
 	facts.Muted = a.mu.ledger.Muted
 	return facts

@@ -120,7 +120,7 @@ func (a *Alerter) endMutes(ctx context.Context) {
 		defer a.mu.Unlock()
 		p.Mutes = slices.DeleteFunc(p.Mutes, func(m mute) bool { return m.ended(&a.mu.ledger, time.Now()) })
 		return nil
-	})
+	}, false)
 	if err != nil {
 		a.cfg.Log.Debug("mutes that have ended are kept until the next round", "error", err)
 	}

@@ -18,6 +18,10 @@ import (
 
 const op = "placement: alerts"
 
+// keyGrace is how long a stored policy that the member cannot open counts as newer than its own copy. During a
+// rolling change of the key, other members can open it.
+const keyGrace = 24 * time.Hour
+
 // policy is what operators have decided. A value is never changed in place.
 type policy struct {
 	Settings alert.Settings `json:"settings,omitempty"`
@@ -61,7 +65,7 @@ func (a *Alerter) policy() policy {
 
 // reload follows the quorum's policy. The member's copy stays in force if the quorum has none, as after its recovery.
 func (a *Alerter) reload(ctx context.Context) {
-	if err := a.change(ctx, a.quorum, nil); err != nil {
+	if err := a.change(ctx, a.quorum, nil, false); err != nil {
 		a.cfg.Log.Debug("alerts use the member's copy of their settings", "error", err)
 	}
 }
@@ -72,8 +76,8 @@ type Writer interface {
 }
 
 // change writes to the quorum only if edit changes something, or if a leader finds no policy there that has
-// the current key. Edit may be nil.
-func (a *Alerter) change(ctx context.Context, to Writer, edit func(*policy) error) error {
+// the current key. Edit may be nil. Within keyGrace, only an operator's command writes.
+func (a *Alerter) change(ctx context.Context, to Writer, edit func(*policy) error, byOperator bool) error {
 	a.changing.Lock()
 	defer a.changing.Unlock()
 	stored, revision, err := a.quorum.Load(ctx)
@@ -86,6 +90,11 @@ func (a *Alerter) change(ctx context.Context, to Writer, edit func(*policy) erro
 		p = a.policy()
 		p.Mutes = slices.Clone(p.Mutes)
 	}
+	locked := lost && secrets.IsSealed(stored)
+	if !locked || a.lockedAt.IsZero() || revision != a.lockedRevision {
+		a.lockedAt, a.lockedRevision = time.Now(), revision
+	}
+	mayWrite := byOperator || !locked || time.Since(a.lockedAt) >= keyGrace
 	// The copy in the map is the last resort. If that has no settings either, only an operator ends their loss.
 	gone := lost && p.empty() && a.quorum.Copy() != "" && decode([]byte(a.quorum.Copy()), &p.Settings) != nil
 	before := encode(p)
@@ -95,7 +104,7 @@ func (a *Alerter) change(ctx context.Context, to Writer, edit func(*policy) erro
 		}
 	}
 	outdated := lost || !secrets.IsCurrent(stored) && a.quorum.Level() >= topology.Level7
-	if after := encode(p); !bytes.Equal(before, after) || outdated && !p.empty() && a.quorum.Leads() || gone && edit != nil {
+	if after := encode(p); mayWrite && (!bytes.Equal(before, after) || outdated && !p.empty() && a.quorum.Leads() || gone && edit != nil) {
 		if err := to.Store(ctx, a.forQuorum(after), revision); err != nil {
 			return err
 		}
@@ -139,7 +148,7 @@ func (a *Alerter) adoptPolicy(p policy, gone bool) {
 
 // command changes the policy, and lets the health status show that at once.
 func (a *Alerter) command(ctx context.Context, to Writer, edit func(*policy) error) (alert.Status, error) {
-	if err := a.change(ctx, to, edit); err != nil {
+	if err := a.change(ctx, to, edit, true); err != nil {
 		return alert.Status{}, err
 	}
 	return a.Status(ctx), nil
