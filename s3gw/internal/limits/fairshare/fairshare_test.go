@@ -58,6 +58,10 @@ func TestWaitingIsBounded(t *testing.T) {
 		if _, err := b.Take(t.Context(), Client{"b", "u"}, 30); !errors.Is(err, ErrBusy) || time.Since(began) != time.Second {
 			t.Errorf("another account got %v after %v, want a place in the queue", err, time.Since(began))
 		}
+		synctest.Wait()
+		if len(took) != cap(took) {
+			t.Errorf("%d still wait", cap(took)-len(took))
+		}
 	})
 }
 
