@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"errors"
 	"maps"
 	"sync"
 	"time"
@@ -12,7 +13,7 @@ import (
 type Backlog struct {
 	Shard ashlar.ShardID
 	// Since is when the worker began on it. It has not reached the end of the list without a failure since then.
-	// Entries that MayFree keeps do not count, and neither does the time before this host led the shard.
+	// Entries that MayFree keeps or that something refers to do not count, nor the time before this host led the shard.
 	Since time.Time
 	// Err is the last failure, or nil if there is only much to do.
 	Err error
@@ -52,7 +53,7 @@ func (b *behind) begin(st *shardState, id ashlar.ShardID, now time.Time) {
 func (b *behind) end(st *shardState, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if backlog, led := b.backlogs[st]; led && err != nil {
+	if backlog, led := b.backlogs[st]; led && err != nil && !errors.Is(err, errReferenced) {
 		backlog.Err, st.failed = err, true
 		b.backlogs[st] = backlog
 	}

@@ -53,3 +53,23 @@ func TestAShardThatIsNotLedHasNoBacklog(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEntryOfLiveDataMakesNoBacklogAndHidesNone(t *testing.T) {
+	b := newBench(t)
+	b.Referee = referee{2: true}
+	failure := errors.New("the disk has failed")
+	b.MayFree = func(context.Context, ashlar.BucketID, string) error { return failure }
+	b.throw(t, 1, "bad", 3*time.Hour, extents(1, 1))
+	live := extents(1, 1)
+	live[0].Write = 2
+	b.throw(t, 1, "live", 2*time.Hour, live)
+	b.round(t.Context())
+	if got, _ := b.Behind(); got.Err == nil || got.Err != failure {
+		t.Errorf("beside a failure: %+v", got)
+	}
+	failure, b.now = nil, b.now.Add(backoffMax)
+	b.round(t.Context())
+	if got, found := b.Behind(); found || b.Stats().Held != 2 {
+		t.Errorf("with only live data: %+v, %+v", got, b.Stats())
+	}
+}

@@ -2,7 +2,6 @@ package trash
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -118,7 +117,7 @@ func (w *Worker) failReferenced(ctx context.Context, key []*attempt) {
 		if i := slices.Index(refers[:len(a.Extents)], true); i >= 0 {
 			w.stats.held.Add(1)
 			a.err = ashlar.E("trash: free", fmt.Sprintf("bucket=%v key=%q write=%x", a.Bucket, a.Key, uint64(a.Extents[i].Write)),
-				ashlar.Exists, errors.New("it is on the trash list and something refers to it; it is kept"))
+				ashlar.Exists, errReferenced)
 		}
 		refers = refers[len(a.Extents):]
 	}

@@ -46,6 +46,18 @@ const (
 // errKept is the result for an entry that MayFree keeps. It is not a failure.
 var errKept = errors.New("the entry is kept")
 
+// errReferenced is logged as a failure, but makes no backlog: the space is that of live data. A recovery from a
+// journal with gaps leaves such entries.
+var errReferenced = errors.New("it is on the trash list and something refers to it; it is kept")
+
+// worse returns the later of two errors, unless that would hide a backlog.
+func worse(earlier, later error) error {
+	if later == nil || earlier != nil && errors.Is(later, errReferenced) {
+		return earlier
+	}
+	return later
+}
+
 // Referee knows the rows that refer to stripes.
 type Referee interface {
 	// Refers reports for each extent, of which Write and Part matter, whether a
@@ -231,9 +243,7 @@ func (w *Worker) pass(ctx context.Context, id ashlar.ShardID, st *shardState) (m
 		n, kept, e := w.free(ctx, id, page.Rows)
 		failed += n
 		st.kept = st.kept || kept
-		if e != nil {
-			err = e
-		}
+		err = worse(err, e)
 		if n := len(page.Rows); n > 0 && bytes.Compare(page.Rows[n-1].Key, st.untried) >= 0 {
 			st.untried = append(bytes.Clone(page.Rows[n-1].Key), 0)
 		}
@@ -275,7 +285,7 @@ func (w *Worker) free(ctx context.Context, id ashlar.ShardID, rows []meta.Row) (
 		if rowErr != nil {
 			w.stats.errors.Add(1)
 			failed++
-			err = rowErr
+			err = worse(err, rowErr)
 			if len(rest) == 0 || len(rest) == len(e.Extents) {
 				continue
 			}
