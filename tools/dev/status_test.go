@@ -71,7 +71,7 @@ func sameStatus(t *testing.T, p *dev.Processes, verdict health.Verdict, reads, w
 		s.Capacity = health.Capacity{}                                           // usage moves
 		s.Scrub.LastSeconds, s.Scrub.DueSeconds, s.Scrub.OldestSeconds = 0, 0, 0 // as time does
 		s.Journal = nil                                                          // and its lag
-		s.Room = nil                                                             // the journal takes free space
+		s.Room, s.StateFreeBytes = nil, nil                                      // the journal and the metadata take free space
 		for i := range s.Classes {
 			c := &s.Classes[i]
 			c.Capacity, c.UsableBytes, c.Room = health.Capacity{}, 0, nil
