@@ -42,7 +42,7 @@ func (c *compactor) hasShrunk(live, written int64) bool {
 
 // deferredSegments returns how many segments compaction will free once space is wanted.
 func (l *Log) deferredSegments() int {
-	room := l.segBytes - l.overhead()
+	capacity := l.segBytes - l.overhead()
 	var inHalfDead, deleted int64
 	for i := range l.table {
 		s := &l.table[i]
@@ -51,10 +51,10 @@ func (l *Log) deferredSegments() int {
 			continue
 		}
 		deleted += max(0, int64(s.end.Load())-l.packed(s)) // without its unwritten end, which the copy may have too
-		if float64(live) <= utilizationWanted*float64(room) {
+		if float64(live) <= utilizationWanted*float64(capacity) {
 			inHalfDead += max(0, l.gain(s))
 		}
 	}
-	tolerated := int64(deadShareMax * float64(int64(len(l.table))*room))
+	tolerated := int64(deadShareMax * float64(int64(len(l.table))*capacity))
 	return int(max(inHalfDead, deleted-tolerated) / l.segBytes)
 }

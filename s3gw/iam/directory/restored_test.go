@@ -127,7 +127,8 @@ func TestAForgottenKeyDoesNotReturn(t *testing.T) {
 			partial.See(r.Key, r.Value)
 		}
 		w.restore(t, empty)
-		if w.restore(t, backup); w.secretInUse(t, id) != "" {
+		w.restore(t, backup)
+		if w.secretInUse(t, id) != "" {
 			t.Errorf("%s: the key works", how)
 		}
 		if how == "listed" {
@@ -216,7 +217,8 @@ func TestARestoreEndsOnlyARevokedSecret(t *testing.T) {
 				backup := w.allRows(t)
 				c.since(steps{w, t, empty})
 				for range 2 {
-					if report := w.restore(t, backup, keys...); (w.secretInUse(t, "app") == first) != c.works {
+					report := w.restore(t, backup, keys...)
+					if (w.secretInUse(t, "app") == first) != c.works {
 						t.Fatalf("the key works: %t, after %q", !c.works, report)
 					}
 				}

@@ -41,7 +41,8 @@ func (c *Cluster) AcceptEarlierSecret(ctx context.Context, maps func() *topology
 	}
 	err = permit(ctx, version)
 	for began := time.Now(); err == nil && (maps().Keys.Version == version || !maps().Keys.Current()); {
-		if err = ashlar.Sleep(ctx, resealEvery); time.Since(began) > resealWait {
+		err = ashlar.Sleep(ctx, resealEvery)
+		if time.Since(began) > resealWait {
 			err = errors.New("the data disks do not have the earlier secret yet: give it to all gateways, see `ashlar status`, and run the command again")
 		}
 	}
