@@ -31,6 +31,8 @@ const (
 	// leaderMax bounds the wait for the quorum's leader, which is asked for every leaderPause.
 	leaderMax   = 30 * time.Second
 	leaderPause = 250 * time.Millisecond
+	// replicasMax bounds the wait for the first leader of shard 0.
+	replicasMax = 2 * time.Minute
 	// eventKind begins the keys of queued events (s3gw/store/row.KindEvent). Their versions order
 	// them, so they are imported in the order of their keys.
 	eventKind = 'q'
@@ -265,7 +267,14 @@ func RestoreAmended(ctx context.Context, place Place, dial func(ashlar.HostID) (
 	}
 	cluster, amended := Cluster{Maps: place.Map, Dial: dial}, false
 	if amendment != nil {
-		if amended, err = amendment.Begun(ctx, cluster.importing(), m.Restore.Run); err != nil {
+		// This is the first call to the new replicas, which may still have to start and elect a leader.
+		for began := time.Now(); ; {
+			amended, err = amendment.Begun(ctx, cluster.importing(), m.Restore.Run)
+			if !ashlar.Is(err, ashlar.Unavailable) || time.Since(began) > replicasMax || ashlar.Sleep(ctx, leaderPause) != nil {
+				break
+			}
+		}
+		if err != nil {
 			return info, err
 		}
 	}
