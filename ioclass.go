@@ -9,7 +9,7 @@ type IOClass uint8
 const (
 	// IOClient is a request that a client waits for, and any I/O without a class.
 	IOClient IOClass = iota
-	// IOUrgentRepair rebuilds stripes that have little redundancy left.
+	// IOUrgentRepair rebuilds stripes that have little redundancy left, or that find no space otherwise.
 	IOUrgentRepair
 	// IORepair is other repair, drain and rebalancing.
 	IORepair
@@ -26,7 +26,7 @@ type ioClassKey struct{}
 // WithIOClass returns a context whose disk I/O has that class, on this host and on others.
 //
 // Like a deadline, the class belongs to the work as a whole and must reach every disk that it touches, so
-// it is a context value. It only orders I/O: it never decides what is durable, fenced or audited.
+// it is a context value. It only sets priority: it never decides what is durable, fenced or audited.
 func WithIOClass(ctx context.Context, c IOClass) context.Context {
 	return context.WithValue(ctx, ioClassKey{}, min(c, IOScrub))
 }

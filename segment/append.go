@@ -105,7 +105,7 @@ func (l *Log) Append(ctx context.Context, rec *Record) error {
 		return l.appendRepair(ctx, rec, bytes)
 	}
 	l.noteCaller(ctx, rec.Key)
-	return l.store(ctx, "append", rec, rec.Key, bytes)
+	return l.storePiece(ctx, rec, bytes)
 }
 
 // recordMax is the longest record that an empty segment holds.
@@ -120,7 +120,7 @@ func (l *Log) recordMax() int64 {
 func (l *Log) Delete(ctx context.Context, key Key) error {
 	bytes := format.TotalBytes(format.RecordHeadBytes(0), 0)
 	l.vanished.keys.Delete(key)
-	err := l.store(ctx, "delete", nil, key, bytes)
+	err := l.store(ctx, "delete", nil, key, bytes, false)
 	if ashlar.Is(err, ashlar.Full) && l.reserveLost.Load() && ctx.Err() == nil {
 		return l.deleteUnlogged(ctx, key)
 	}
@@ -128,9 +128,9 @@ func (l *Log) Delete(ctx context.Context, key Key) error {
 }
 
 // store submits what a caller wants, and waits for room if that is to be had.
-func (l *Log) store(ctx context.Context, op string, rec *Record, key Key, bytes int64) error {
+func (l *Log) store(ctx context.Context, op string, rec *Record, key Key, bytes int64, isUrgent bool) error {
 	w := l.writers[l.partitionOf(key)]
-	shares := l.mayShare(rec == nil, urgent(rec), bytes)
+	shares := l.mayShare(rec == nil, isUrgent, bytes)
 	likeTombstone := rec == nil || marksBypass(rec)
 	try := func() error {
 		if l.opt.Space != nil && !likeTombstone {
@@ -140,7 +140,9 @@ func (l *Log) store(ctx context.Context, op string, rec *Record, key Key, bytes 
 			defer l.space.writing.Add(-bytes)
 		}
 		for place := 1; ; place++ {
-			err := l.submit(ctx, op, newRequest(rec, key, nil, bytes), w)
+			r := newRequest(rec, key, nil, bytes)
+			r.urgent = isUrgent
+			err := l.submit(ctx, op, r, w)
 			if err == nil {
 				return l.dropRemnants(key)
 			}

@@ -162,6 +162,7 @@ type Log struct {
 	compact compactor
 	room    room
 	space   space
+	loan    loan
 
 	anchor    currentAnchor
 	unsettled unsettled

@@ -51,7 +51,7 @@ func Open(ctx context.Context, dev Device, opt Options) (*Log, error) {
 	l := &Log{
 		dev: dev, opt: opt, block: dev.BlockBytes(), hash: maphash.MakeSeed(),
 		queue: sched.New(opt.Rotating, opt.ReadsMax), closing: make(chan struct{}),
-		repairWrites: newRepairWrites(),
+		repairWrites: newRepairWrites(), loan: loan{opened: time.Now()},
 	}
 	if opt.Writers < 1 || opt.Writers > WritersMax || opt.IndexDir == "" {
 		return nil, l.fail("open", "", ashlar.Invalid, fmt.Errorf("%d writers, index in %q", opt.Writers, opt.IndexDir))

@@ -65,7 +65,7 @@ func (l *Log) appendRepair(ctx context.Context, rec *Record, bytes int64) error 
 		return l.fail("append", rec.Key, ashlar.Busy, errors.New("too many repairs wait for the device"))
 	}
 	defer l.repairWrites.admitted.Release(weight)
-	return l.store(ctx, "append", rec, rec.Key, bytes)
+	return l.storePiece(ctx, rec, bytes)
 }
 
 // gather waits for more records while only repairs are queued. It returns the length that completes their batch,

@@ -14,7 +14,7 @@ import (
 //
 //	free segments     who may take one
 //	above Writers+2   everybody
-//	above 2           a key's own writer, for tombstones; the journal may use the first half
+//	above 2           a key's own writer, for tombstones; the journal may use the first half (see loan.go)
 //	2                 the shared writer, for tombstones and copies
 //	1                 the shared writer, for copies only
 //

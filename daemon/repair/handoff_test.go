@@ -48,6 +48,31 @@ func TestAPieceForAFullDiskGoesToAHandoffDiskOnce(t *testing.T) {
 	})
 }
 
+func TestAPieceUsesTheReserveOfItsDiskOnlyWithoutAHandoffDisk(t *testing.T) {
+	for name, c := range map[string]struct {
+		full           []int
+		holder, queued int
+	}{
+		"no disk has space": {[]int{5, 6}, 5, 0},
+		"a spare has space": {[]int{5}, 6, 1},
+	} {
+		play(t, name, func(t *testing.T, s *scene) {
+			s.cfg.Refers, s.x.Written = rows(true, nil), time.Now()
+			s.Store(s.x, 0, 1, 2, 3, 4)
+			s.Intercept(func(ctx context.Context, call memdisks.Call) error {
+				if call.Op == memdisks.Append && slices.Contains(c.full, call.Disk) && ashlar.IOClassOf(ctx) != ashlar.IOUrgentRepair {
+					return ashlar.E("test", "", ashlar.Full, nil)
+				}
+				return nil
+			})
+			s.try(5)
+			if got := s.Holders(s.x.Key(5)); !slices.Equal(got, []int{c.holder}) || int(s.q.Stats().Queued) != c.queued {
+				t.Errorf("the piece is on %v: %+v", got, s.q.Stats())
+			}
+		})
+	}
+}
+
 func TestAHandoffDiskGetsOnlyOnePieceOfAStripe(t *testing.T) {
 	for name, stored := range map[string][]int{"in one attempt": {0, 1, 2, 3}, "after a write": {0, 1, 2, 3, -1, 6}} {
 		play(t, name, func(t *testing.T, s *scene) {
