@@ -21,6 +21,8 @@ import (
 // A gateway can commit a row after that check has read its shard, for pieces that a restore has
 // removed. So a second check follows a restore, when no such commit can be in flight any more. The
 // health status does not wait for it: most restarts of a single server count as a possible restore.
+// But if enough disks are known to have gone back to lose a stripe, the status waits for a check that
+// begins when no gateway can acknowledge such a row any more.
 //
 // Until both have ended, and while a check finds unreadable stripes, the map has CheckDue. The hosts
 // then free replaced data only if all versions of its key are readable (health.KeepsReplaced).
@@ -32,6 +34,10 @@ const awaitedMax = 4096
 
 // lateRowsMax exceeds the time in which a gateway notices a restore, plus that of one commit.
 const lateRowsMax = time.Minute
+
+// lateAcksMax exceeds the time after which a gateway has noticed a restore, or knows that it may have missed one.
+// From then on it acknowledges only what it has read back.
+const lateAcksMax = 15 * time.Second
 
 // Filled positions wait for the rest of a rebuild for holdMax at most, and only while it has
 // made progress within holdIdle.
@@ -52,6 +58,8 @@ type check struct {
 	// the epoch that it has to begin with.
 	secondAt time.Time
 	second   ashlar.Epoch
+	// acksEnd is when lateAcksMax has passed since a restore that can have lost stripes; zero from then on.
+	acksEnd time.Time
 	// lostFrom is the epoch with which the check for Map.LostShard has to begin; 0 until that is requested.
 	lostFrom ashlar.Epoch
 	// bound is the lowest failure tolerance among the stripes that hosts had queued for repair when
@@ -95,8 +103,14 @@ func (s *Machine) hearOverflow(epoch ashlar.Epoch) {
 // needBothChecks asks for a check now, and for a second one after lateRowsMax.
 func (s *Machine) needBothChecks() {
 	s.needCheck()
-	if s.Map().Formed() {
-		s.check.secondAt = s.ticked.Add(lateRowsMax)
+	m := s.Map()
+	if !m.Formed() {
+		return
+	}
+	s.check.secondAt = s.ticked.Add(lateRowsMax)
+	undoubted := func(n topology.DiskNum) bool { return m.Reliable(n) && m.Disks[n].Doubt == 0 }
+	if slices.ContainsFunc(m.Disks, func(d topology.Disk) bool { return d.Doubt != 0 }) && someUnreadable(m, undoubted) {
+		s.check.acksEnd = s.ticked.Add(lateAcksMax)
 	}
 }
 
@@ -127,6 +141,10 @@ func (s *Machine) tendCheck() {
 	c.awaited = nil
 	s.watchCheck()
 	s.checkLostShard()
+	if !c.acksEnd.IsZero() && !s.ticked.Before(c.acksEnd) {
+		s.edit() // a new epoch tells this check from earlier ones
+		c.acksEnd, c.after = time.Time{}, s.nextEpoch()
+	}
 	if !c.secondAt.IsZero() && !s.ticked.Before(c.secondAt) {
 		s.edit() // a new epoch tells the second check from earlier ones
 		c.secondAt, c.second = time.Time{}, s.nextEpoch()
@@ -147,16 +165,16 @@ func (s *Machine) tendCheck() {
 	}
 	// A new leader does not know what happened before it. Restored rows may refer to pieces that
 	// were freed after the backup.
-	if first && !m.Restore.Created.IsZero() || offline && (first || c.after < s.stirred && someUnreadable(m)) {
+	if first && !m.Restore.Created.IsZero() || offline && (first || c.after < s.stirred && someUnreadable(m, m.Reliable)) {
 		s.needCheck()
 	}
 }
 
-// someUnreadable reports whether any placement group is unreadable.
-func someUnreadable(m *topology.Map) bool {
+// someUnreadable reports whether any placement group is unreadable from the disks that count.
+func someUnreadable(m *topology.Map, counts func(topology.DiskNum) bool) bool {
 	for t := range m.TableCount() {
 		codes := m.Table(t).Codes()
-		if slices.ContainsFunc(m.View(t).Groups, func(g topology.Group) bool { return unreadable(m, &g, codes) }) {
+		if slices.ContainsFunc(m.View(t).Groups, func(g topology.Group) bool { return unreadable(m, &g, codes, counts) }) {
 			return true
 		}
 	}
@@ -164,12 +182,12 @@ func someUnreadable(m *topology.Map) bool {
 }
 
 // unreadable reports whether a placement group has too few readable disks for some erasure code.
-func unreadable(m *topology.Map, g *topology.Group, codes []ashlar.Code) bool {
+func unreadable(m *topology.Map, g *topology.Group, codes []ashlar.Code, counts func(topology.DiskNum) bool) bool {
 	for _, code := range codes {
 		live := 0
 		for i, n := range g.Disks[:min(code.Pieces(), len(g.Disks))] {
 			f := g.Fill(i)
-			live += one(m.Reliable(n) && (f == nil || m.Reliable(f.From)))
+			live += one(counts(n) && (f == nil || counts(f.From)))
 		}
 		if live < int(code.K) {
 			return true
@@ -301,7 +319,7 @@ func (s *Machine) repairFacts(f *health.Facts) {
 		f.Stored = c.last.Stored
 	}
 	if !c.older && s.Map().Formed() {
-		f.Check.Pending, f.Check.Awaited = c.pending(), len(c.awaited)
+		f.Check.Pending, f.Check.Awaited = c.pending() || !c.acksEnd.IsZero(), len(c.awaited)
 		f.Check.KeepsReplaced = health.KeepsReplaced(s.Map())
 		f.Check.LostShard = s.lostShardIsListed() || s.Map().PartitionClosed
 		f.RepairSurvives = worst(f.RepairSurvives, c.bound)

@@ -329,3 +329,36 @@ func TestRowsThatArriveAfterTheCheckOfARestoreAreChecked(t *testing.T) {
 		}
 	}
 }
+
+func TestTheStatusWaitsForWritesThatWereInFlightDuringARestore(t *testing.T) {
+	for _, leaderChanges := range []bool{false, true} {
+		c := newCheckingCrew(t)
+		for _, sequence := range []uint64{100, 50} {
+			for _, beat := range c.beats {
+				for i := range beat.Disks {
+					beat.Disks[i].Sequence = sequence
+				}
+			}
+			c.pass(time.Second)
+		}
+		if leaderChanges {
+			c.s = New(c.cfg, c.s.Current(), c.now)
+			c.pass(time.Second)
+		}
+		for _, pause := range []time.Duration{0, lateAcksMax / 2} {
+			c.pass(pause)
+			c.checked(health.Check{})
+			if !c.s.Facts().Check.Pending {
+				t.Errorf("new leader %v: a check counts while a gateway can still acknowledge a lost write", leaderChanges)
+			}
+		}
+		c.pass(lateAcksMax / 2)
+		if r := c.request(); r == nil || r.Epoch <= c.beats[0].Check.Epoch || !c.s.Facts().Check.Pending {
+			t.Fatalf("new leader %v: %+v is requested", leaderChanges, r)
+		}
+		c.checked(health.Check{})
+		if c.s.Facts().Check.Pending || !c.m().CheckDue {
+			t.Errorf("new leader %v: after that check: %+v", leaderChanges, c.s.Facts().Check)
+		}
+	}
+}
