@@ -206,13 +206,30 @@ func TestAccessLogThatIsRejectedIsAFailingJob(t *testing.T) {
 	g.logTarget(t)
 	g.do(t, testCall{method: "PUT", target: "/bucket?logging", body: logTo("logs", "")}).want(t, 200, "")
 	g.do(t, testCall{method: "DELETE", target: "/logs?policy"}).want(t, 204, "")
-	for _, want := range []string{"^$", "^access-log: the lines of the bucket bucket cannot be written: .*target bucket"} {
+	for _, want := range []string{"^access-log: lines were dropped.*target bucket", "^access-log: the lines of the bucket bucket cannot be written: .*target bucket"} {
 		g.do(t, testCall{method: "GET", target: "/bucket?acl"}).want(t, 200, "")
 		g.server.accessLog.DeliverAll(t.Context())
 		if got := g.server.failingJob(g.server.replicas); !regexp.MustCompile(want).MatchString(got) {
 			t.Errorf("the gateway reports %q, want %s", got, want)
 		}
 		late.Add(int64(2 * time.Minute))
+	}
+}
+
+func TestADeletedLogTargetIsAProblemOnlyWhileItIsConfigured(t *testing.T) {
+	for _, configured := range []bool{true, false} {
+		g := startReal(t, "bucket")
+		g.logTarget(t)
+		g.do(t, testCall{method: "PUT", target: "/bucket?logging", body: logTo("logs", "")}).want(t, 200, "")
+		g.do(t, testCall{method: "GET", target: "/bucket?acl"}).want(t, 200, "")
+		g.do(t, testCall{method: "DELETE", target: "/logs"}).want(t, 204, "")
+		if !configured {
+			g.do(t, testCall{method: "DELETE", target: "/bucket"}).want(t, 204, "")
+		}
+		g.server.accessLog.DeliverAll(t.Context())
+		if got := g.server.failingJob(g.server.replicas); (got != "") != configured {
+			t.Errorf("configured %v: the gateway reports %q", configured, got)
+		}
 	}
 }
 

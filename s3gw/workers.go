@@ -66,11 +66,11 @@ func (s *Server) failingJob(backend *store.Store) string {
 	name, cause := backend.Jobs().Failing(func(name string) bool {
 		return name != split.Job && name != auditexport.JobName && !notifyqueue.IsSender(name)
 	})
-	if name == "" { // a paused export can last, and must not hide the failures of other jobs
-		name, cause = backend.Jobs().Failing(func(name string) bool { return name == auditexport.JobName })
-	}
 	if name == "" {
 		name, cause = "access-log", s.accessLog.Problem()
+	}
+	if cause == "" { // a paused export can last, and must not hide the failures of other jobs
+		name, cause = backend.Jobs().Failing(func(name string) bool { return name == auditexport.JobName })
 	}
 	if cause == "" {
 		return ""

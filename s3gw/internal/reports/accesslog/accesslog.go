@@ -1,8 +1,8 @@
 // Package accesslog gathers the access logs of buckets, in the format of S3's server access log.
 //
 // Each request that got as far as its bucket adds a line. The lines of one bucket and day form a batch
-// in memory, which is delivered as one object when it is large or old enough. A batch that the cluster
-// cannot store now is kept for the next round; one that its destination rejects is dropped.
+// in memory, which is delivered as one object when it is large or old enough. A batch that cannot be stored
+// now is kept for the next round; one that its destination does not permit is dropped.
 //
 // The log is best effort, as on AWS, because no request waits for it: a gateway that is killed loses the
 // lines of its last AgeMax, and lines that do not fit into its memory are counted. Problem reports both
@@ -11,9 +11,11 @@ package accesslog
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -30,9 +32,13 @@ import (
 // of the metadata.
 const Setting = "logging"
 
+// ErrUnwanted says that the logging has ended and its destination was deleted. That is no problem to report.
+var ErrUnwanted = fmt.Errorf("the logging has ended: %w", store.ErrNoSuchBucket)
+
 const (
 	// bytesMax bounds all batches together. One whose delivery has failed grows only while all have less
-	// than half of that, so that a failing destination costs other buckets no line.
+	// than half of that, so that a failing destination costs other buckets no line. Up to batchBytes it may
+	// use another quarter, so that one that fails for long leaves space for the short failures of others.
 	bytesMax = 32 << 20
 	// A batch is due when it has batchBytes, when its first line has waited for AgeMax, or when all
 	// batches together have crowdedBytes.
@@ -52,8 +58,7 @@ const (
 // Config connects a Log. All fields are required.
 type Config struct {
 	// Deliver stores a bucket's lines of one day, which has the form of time.DateOnly. bucket is its record
-	// at the last of them. After an error that S3 reports with a status of 500 or more, the lines are
-	// delivered again later.
+	// at the last of them. After a transient error, the lines are delivered again later.
 	Deliver func(ctx context.Context, bucket store.Access, day string, lines []byte) error
 	// Lost counts the records that are dropped.
 	Lost prometheus.Counter
@@ -68,14 +73,14 @@ type Log struct {
 	mu     struct {
 		sync.Mutex
 		batches  map[batchKey]*batch
-		bytes    int       // of all batches, including what is being delivered
-		added    int       // bytes since Run was last woken
-		overflow time.Time // when a line last did not fit
+		bytes    int     // of all batches, including what is being delivered
+		added    int     // bytes since Run was last woken
+		loss     failure // of any bucket's lines
 		failures map[ashlar.BucketID]failure
 	}
 }
 
-// failure is a series of failed deliveries of one bucket's lines.
+// failure is a series of failed deliveries, or of losses.
 type failure struct {
 	text        string // of the first, because each change of the report reaches the placement quorum
 	first, last time.Time
@@ -108,12 +113,16 @@ func (l *Log) Add(bucket store.Access, line []byte, now time.Time) {
 	defer l.mu.Unlock()
 	key, limit := batchKey{bucket.ID, now.Format(time.DateOnly)}, bytesMax
 	b := l.mu.batches[key]
-	if b != nil && !b.retry.IsZero() {
-		limit /= 2
+	switch {
+	case b == nil || b.retry.IsZero():
+	case len(b.lines) < batchBytes:
+		limit = bytesMax / 4 * 3
+	default:
+		limit = bytesMax / 2
 	}
 	if l.mu.bytes+len(line) > limit {
 		l.config.Lost.Inc()
-		l.mu.overflow = now
+		l.noteLossLocked(now, "they could not be written in time")
 		return
 	}
 	if b == nil {
@@ -136,6 +145,14 @@ func (l *Log) Add(bucket store.Access, line []byte, now time.Time) {
 	}
 }
 
+// noteLossLocked makes Problem report a loss, even if the next delivery succeeds.
+func (l *Log) noteLossLocked(now time.Time, cause string) {
+	if now.Sub(l.mu.loss.last) >= reportFor {
+		l.mu.loss.text = "lines were dropped in the last hour, because " + cause
+	}
+	l.mu.loss.last = now
+}
+
 // Problem says why lines are lost or do not arrive, or returns an empty string.
 func (l *Log) Problem() string {
 	l.mu.Lock()
@@ -146,8 +163,8 @@ func (l *Log) Problem() string {
 			problem = f.text
 		}
 	}
-	if problem == "" && now.Sub(l.mu.overflow) < reportFor {
-		return "lines were dropped in the last hour, because they could not be written in time"
+	if problem == "" && now.Sub(l.mu.loss.last) < reportFor {
+		return l.mu.loss.text
 	}
 	return problem
 }
@@ -225,7 +242,7 @@ func (l *Log) deliver(ctx context.Context, batches map[batchKey]batch) {
 		delivering, cancel := context.WithTimeout(ctx, Timeout)
 		defer cancel()
 		err := l.config.Deliver(delivering, b.bucket, key.day, b.lines)
-		again := err != nil && (delivering.Err() != nil || s3.Classify(err).Code.Status() >= 500)
+		again := err != nil && (delivering.Err() != nil || transient(err))
 		if err != nil && !again {
 			l.config.Lost.Add(float64(b.records))
 			l.config.Log.Warn("s3gw: an access log cannot be delivered", "bucket", b.bucket.Name, "records", b.records, "error", err)
@@ -234,12 +251,18 @@ func (l *Log) deliver(ctx context.Context, batches map[batchKey]batch) {
 	})
 }
 
+// transient reports whether the same delivery can succeed without a change of permissions or of the destination.
+func transient(err error) bool {
+	code := s3.Classify(err).Code
+	return code.Status() >= http.StatusInternalServerError || code.Status() == http.StatusConflict || code == s3.QuotaExceeded
+}
+
 // settle notes how the delivery of sent has ended, and removes its lines unless they are to be sent again.
 func (l *Log) settle(key batchKey, sent *batch, err error, again bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.config.Now()
-	if err == nil || s3.Classify(err).Code == s3.ReadOnlySite { // a standby is not meant to keep access logs
+	if err == nil || errors.Is(err, ErrUnwanted) || s3.Classify(err).Code == s3.ReadOnlySite { // a standby is not meant to keep access logs
 		delete(l.mu.failures, key.bucket)
 	} else {
 		f, known := l.mu.failures[key.bucket]
@@ -248,6 +271,9 @@ func (l *Log) settle(key batchKey, sent *batch, err error, again bool) {
 		}
 		f.last = now
 		l.mu.failures[key.bucket] = f
+		if !again {
+			l.noteLossLocked(now, fmt.Sprintf("those of the bucket %s were rejected: %v", sent.bucket.Name, err))
+		}
 	}
 	b := l.mu.batches[key]
 	b.sending = false

@@ -135,15 +135,55 @@ func TestAFailingDestinationCostsOnlyItsOwnLines(t *testing.T) {
 	})
 }
 
+func TestATransientRejectionLosesNothing(t *testing.T) {
+	for name, err := range map[string]error{
+		"an outage":    ashlar.E("test", "", ashlar.Unavailable, nil),
+		"a full store": ashlar.E("test", "", ashlar.Full, nil),
+		"a full queue": store.ErrQueueFull,
+		"a quota":      store.ErrQuota,
+		"a conflict":   store.ErrConflict,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r := start(t)
+				r.fail(err)
+				r.request(0, 0, 50, 600)
+				r.want(t, 0, 0, "cannot be written")
+				r.fail(nil)
+				time.Sleep(time.Minute)
+				r.want(t, 50*600, 0, "")
+			})
+		})
+	}
+}
+
+func TestALastingFailureLeavesSpaceForAShortOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const kept = bytesMax / 2 / lineBytes
+		r := start(t)
+		r.fail(store.ErrQuota)
+		r.request(0, 0, kept, 1)
+		for range 100 { // another day has its own batch, like another bucket
+			r.Add(store.Access{Name: "photos"}, make([]byte, lineBytes), time.Now().AddDate(0, 0, 1))
+			time.Sleep(time.Second)
+		}
+		r.fail(nil)
+		time.Sleep(time.Minute)
+		r.want(t, kept+100, 0, "")
+	})
+}
+
 func TestRejectedLines(t *testing.T) {
 	for name, c := range map[string]struct {
 		err     error
 		seconds int
 		problem string
+		later   string // after a delivery has succeeded
 	}{
-		"a policy that stays wrong":       {s3.E(s3.AccessDenied, "no policy"), 120, "no policy"},
-		"both buckets have been deleted":  {store.ErrNoSuchBucket, 1, ""},
-		"a standby, which keeps no lines": {store.ErrStandby, 120, ""},
+		"a policy that stays wrong":       {s3.E(s3.AccessDenied, "no policy"), 120, "no policy", "lines were dropped"},
+		"a single rejection":              {store.ErrNoSuchBucket, 1, "the bucket photos were rejected", "lines were dropped"},
+		"both buckets have been deleted":  {ErrUnwanted, 1, "", ""},
+		"a standby, which keeps no lines": {store.ErrStandby, 120, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -155,6 +195,8 @@ func TestRejectedLines(t *testing.T) {
 				r.fail(nil)
 				r.request(0, 0, 1, 1)
 				time.Sleep(time.Minute)
+				r.want(t, 1, c.seconds, c.later)
+				time.Sleep(reportFor)
 				r.want(t, 1, c.seconds, "")
 			})
 		})

@@ -46,7 +46,11 @@ func (s *Service) DeliverLog(ctx context.Context, logged store.Access, day strin
 	if err != nil {
 		return err
 	}
-	if rec, err = s.Store.Access(ctx, source.Logging.Bucket); err != nil {
+	rec, err = s.Store.Access(ctx, source.Logging.Bucket)
+	if ended && errors.Is(err, store.ErrNoSuchBucket) {
+		return accesslog.ErrUnwanted
+	}
+	if err != nil {
 		return err
 	}
 	target := s.Parse(rec)
