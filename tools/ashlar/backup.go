@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -18,6 +19,7 @@ import (
 	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/recovery/backupfile"
+	"ashlar/tools/internal/recovery/local"
 )
 
 func backupCommand() *cobra.Command {
@@ -29,6 +31,17 @@ const backupURLHelp = `
 FILE can be in another S3 store: https://HOST/BUCKET/KEY. Set ASHLAR_BACKUP_ACCESS_KEY and
 ASHLAR_BACKUP_SECRET_KEY, and ASHLAR_BACKUP_REGION unless it is us-east-1.`
 
+const backupKeyHelp = `
+
+An encrypted backup opens with a keyring of its time, with the key server, or with a data disk and
+the present root secret or keyring. The command tries those of this server.`
+
+func addBackupKeyFlags(cmd *cobra.Command, r *local.Recovery) {
+	cmd.Flags().StringVar(&r.KeyringFile, "keyring", "", "the cluster's keyring (default: that of gateway.toml)")
+	cmd.Flags().StringVar(&r.SecretFile, "secret-file", "", "file with the present root secret, which opens an encrypted backup together with a data disk (default: that of gateway.toml)")
+	cmd.Flags().StringSliceVar(&r.Devices, "devices", nil, "devices of the cluster that have the key of an encrypted backup (default: those of daemon.toml)")
+}
+
 // backupLine is what the commands print with --json.
 type backupLine struct {
 	Backup  string    `json:"backup"`
@@ -39,10 +52,17 @@ type backupLine struct {
 	// WholeUntil is when pieces of what was deleted or overwritten since may be
 	// freed, by the trash grace.
 	WholeUntil *time.Time `json:"whole_until,omitempty"`
+	// Locked says that no key was at hand, so that only the checksums were verified.
+	Locked bool `json:"locked,omitempty"`
 }
 
 func printBackup(cmd *cobra.Command, info backup.Info, until *time.Time) error {
-	line := backupLine{info.ID.String(), info.Map.Name, info.Created, info.Shards, info.Rows, until}
+	line := backupLine{Backup: info.ID.String(), Created: info.Created, Shards: info.Shards, Rows: info.Rows, WholeUntil: until}
+	if line.Locked = info.Map == nil; line.Locked {
+		line.Cluster = info.Lock.Name
+	} else {
+		line.Cluster = info.Map.Name
+	}
 	if wantsJSON(cmd) {
 		return ui.JSON(cmd.OutOrStdout(), line)
 	}
@@ -66,6 +86,7 @@ Metadata writes pause for a few milliseconds. The backup does not contain object
 stays on the disks. That data stays for the daemons' trash-grace, counted from the backup, unless you
 run "ashlar gc empty". Later, the backup may be unable to restore objects that were deleted,
 replaced or rewritten since. FILE "-" is standard output. Without --keep, FILE must not exist yet.
+The backup of a store with a keyring or a key server is encrypted.
 
 With --keep, FILE is a directory: the backup gets a new name there and is verified, and this
 cluster's older backups beyond that number are removed. ashlar-backup.timer does this daily.
@@ -118,6 +139,9 @@ func createBackup(cmd *cobra.Command, q *connect.Quorum, path string, keep int) 
 	if err == nil {
 		err = backupfile.CheckComplete(cmd.Context(), q, client.NewMeta(q.Map, q.Hosts.Shards))
 	}
+	if err == nil && backupfile.IsURL(path) {
+		err = remote.CheckOutside(cmd.Context(), m.Cluster.String())
+	}
 	if err != nil {
 		return info, err
 	}
@@ -139,7 +163,7 @@ func createBackup(cmd *cobra.Command, q *connect.Quorum, path string, keep int) 
 	}
 	upload := func(u *backupfile.Upload) error { return report(backup.ResumeUpload(cmd.Context(), cluster, u)) }
 	verify := func(r io.Reader) error {
-		_, err := backup.Read(r, backup.Visitor{})
+		_, err := backup.Read(r, backup.Visitor{Unlock: backup.WithKey(info.Map.NamesKey())})
 		return err
 	}
 	switch isURL := backupfile.IsURL(path); {
@@ -168,11 +192,13 @@ func streamBackup(cmd *cobra.Command, write func(io.Writer) error) error {
 }
 
 func backupVerifyCommand() *cobra.Command {
+	var keys local.Recovery
 	cmd := &cobra.Command{
 		Use:   "verify FILE",
 		Short: `Read a backup and verify every checksum; FILE "-" is standard input`,
-		Long:  `Read a backup and verify every checksum. FILE "-" is standard input.` + backupURLHelp,
-		Args:  exactArgs(1, "a backup"),
+		Long: `Read a backup and verify every checksum. FILE "-" is standard input.` + backupKeyHelp + ` Without a key, it
+verifies only the checksums, and says so. That is an error if you have named a key.` + backupURLHelp,
+		Args: exactArgs(1, "a backup"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			in, bar := cmd.InOrStdin(), progress(cmd)
 			if args[0] != "-" {
@@ -183,12 +209,18 @@ func backupVerifyCommand() *cobra.Command {
 				defer f.Close()
 				in = f
 			}
-			info, err := backup.Read(in, backup.Visitor{})
-			if bar.Clear(); err != nil {
+			keys.Target = targetOf(cmd)
+			info, err := backup.Verify(in, keys.BackupKey(cmd.Context()))
+			bar.Clear()
+			if errors.Is(err, backup.ErrLocked) && !keys.NamesAKey() {
+				cmd.PrintErrln("warning: only the checksums were verified, because", err)
+			} else if err != nil {
 				return err
 			}
 			return printBackup(cmd, info, nil)
 		},
 	}
+	addDirFlag(cmd)
+	addBackupKeyFlags(cmd, &keys)
 	return addJSON(cmd)
 }

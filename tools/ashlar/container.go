@@ -240,7 +240,7 @@ not back up the present state. If a restore is interrupted, run it again.` + bac
 			r.path = fmt.Sprint("/proc/self/fd/", copied.Fd())
 		}
 		steps := container.RestoreSteps{WithoutUndo: *withoutUndo, AcceptMovedData: *moved,
-			AcceptUnreadable: r.acceptUnreadable || *moved, CheckCanConfirm: r.checkCanConfirm}
+			AcceptUnreadable: r.acceptUnreadable || *moved, CheckCanConfirm: r.checkCanConfirm, Unlock: r.run.BackupKey(cmd.Context())}
 		connected := func(ctx context.Context, do func(*connect.Quorum) error) error {
 			q, err := connect.Target{}.Dial(ctx)
 			if err != nil {

@@ -33,7 +33,7 @@ type restoring struct {
 
 func (r *restoring) addFlags(cmd *cobra.Command) {
 	r.cmd = addYes(cmd)
-	cmd.Flags().StringVar(&r.run.KeyringFile, "keyring", "", "the cluster's keyring, to compare secrets and for a backup of version 6 (default: that of gateway.toml)")
+	addBackupKeyFlags(cmd, &r.run)
 	cmd.Flags().BoolVar(&r.run.AcceptMissingKeys, "accept-missing-keys", false, "continue although the keyring does not open the journal, so that revoked keys can return")
 	cmd.Flags().BoolVar(&r.dryRun, "dry-run", false, "name all objects that the restore would hide or make unreadable in the running store, and change nothing")
 	cmd.Flags().BoolVar(&r.acceptUnreadable, "accept-unreadable-objects", false, "restore although the data of some objects in the backup is gone, or cannot be checked")
@@ -54,14 +54,14 @@ Without a terminal, it needs --yes. If objects of the backup are missing from th
 disks that do not respond, it needs --accept-unreadable-objects.
 
 If the restore is interrupted, run it again. Previous metadata directories are kept. Access keys and
-certificates that were revoked since the backup stay revoked.` + backupURLHelp,
+certificates that were revoked since the backup stay revoked.` + backupKeyHelp + backupURLHelp,
 		Args: exactArgs(1, "a backup"),
 	}
 	r := restoring{wayBack: "To return to the present state, empty the placement quorum again, and run `ashlar recover`"}
 	r.addFlags(cmd)
 	cmd.PreRunE = func(*cobra.Command, []string) error { return r.checkCanConfirm() }
 	return onQuorum(addJSON(cmd), func(ctx context.Context, q *connect.Quorum, args []string) error {
-		r.path = args[0]
+		r.path, r.run.Target = args[0], q.Target
 		if r.dryRun {
 			return r.preview(ctx, q)
 		}
@@ -98,7 +98,8 @@ func (r *restoring) preview(ctx context.Context, q *connect.Quorum) error {
 		return err
 	}
 	bar := progress(r.cmd)
-	run := &recovery.Run{Place: q.Client, Hosts: q.Hosts, Out: bar, DryRun: r.dryRun}
+	r.run.Place = q.Client
+	run := &recovery.Run{Place: q.Client, Hosts: q.Hosts, Out: bar, DryRun: r.dryRun, UnlockBackup: r.run.BackupKey(ctx)}
 	if r.dryRun && !wantsJSON(r.cmd) {
 		run.Out = r.cmd.OutOrStdout()
 	}

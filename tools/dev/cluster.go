@@ -283,8 +283,19 @@ func (c *Cluster) bringUp(ctx context.Context) error {
 	if c.restore == "" {
 		return c.startHosts(ctx)
 	}
-	_, err := backup.Restore(ctx, c.place, c.registry.Shards, func() (io.ReadCloser, error) { return os.Open(c.restore) },
-		func() error { return c.startHosts(ctx) })
+	unlock := func(lock backup.Lock) ([]byte, error) {
+		ring, err := keyring.Read(KeyringOf(c.cfg.Dir))
+		if err != nil {
+			return nil, err
+		}
+		sealed, err := keyring.ParseSealed(string(lock.Sealed))
+		if err != nil {
+			return nil, err
+		}
+		return sealed.NamesKey(ctx, ring, "", nil), nil
+	}
+	_, err := backup.RestoreAmended(ctx, c.place, c.registry.Shards, func() (io.ReadCloser, error) { return os.Open(c.restore) },
+		func() error { return c.startHosts(ctx) }, nil, unlock)
 	return err
 }
 

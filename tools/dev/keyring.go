@@ -13,11 +13,14 @@ import (
 	"ashlar/s3gw/textfile"
 )
 
+// KeyringOf returns the path of the keyring of the dev cluster in a directory.
+func KeyringOf(dir string) string { return filepath.Join(dir, "etc", "keyring") }
+
 // keyring returns the file of the cluster's encryption keys, which is made at the
 // first call: a key for SSE-S3, and one for each name of KMSKeys. Names that are
 // new get a key later too.
 func (c *Config) keyring() (path string, err error) {
-	path = filepath.Join(c.Dir, "etc", "keyring")
+	path = KeyringOf(c.Dir)
 	text, err := textfile.Read(path)
 	had := len(text)
 	switch {

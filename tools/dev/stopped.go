@@ -3,7 +3,6 @@ package dev
 import (
 	"context"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"ashlar/daemon"
@@ -35,7 +34,7 @@ func OpenStopped(dir string, opt Options) (*Stopped, error) {
 }
 
 // Keyring is the path of the cluster's keyring.
-func (s *Stopped) Keyring() string { return filepath.Join(s.c.cfg.Dir, "etc", "keyring") }
+func (s *Stopped) Keyring() string { return KeyringOf(s.c.cfg.Dir) }
 
 // HasQuorum reports whether any placement member has state.
 func (s *Stopped) HasQuorum() bool {

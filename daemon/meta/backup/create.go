@@ -11,6 +11,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/internal/namekey"
 	"ashlar/placement/topology"
 )
 
@@ -34,7 +35,7 @@ type Cluster struct {
 	Dial func(ashlar.HostID) (wire.Shards, error)
 }
 
-// Create writes a backup of all shards as of one moment.
+// Create writes a backup of all shards as of one moment. It is encrypted if the cluster has a names key.
 func Create(ctx context.Context, c Cluster, out io.Writer) (Info, error) {
 	return create(ctx, c, out, func(*taking, Info) error { return nil })
 }
@@ -50,7 +51,7 @@ func create(ctx context.Context, c Cluster, out io.Writer, pinned func(*taking, 
 	err := t.moment(ctx)
 	info := Info{ID: ashlar.NewID(), Shards: len(t.m.Shards), Map: t.m.Clone(), Created: t.created}
 	info.Map.Restore = topology.Restore{}
-	if info.Map.Alerts != "" { // a backup is not encrypted
+	if info.Map.Alerts != "" { // not every backup is encrypted
 		info.Map.Alerts = topology.AlertsWithheld
 	}
 	if !t.m.Restore.Created.IsZero() { // what is kept now stays so after a restore
@@ -59,12 +60,22 @@ func create(ctx context.Context, c Cluster, out io.Writer, pinned func(*taking, 
 	if err != nil {
 		return info, ashlar.E("backup: create", "", ashlar.KindOf(err), err)
 	}
+	if info.Lock, err = lockOf(t.m); err != nil {
+		return info, err
+	}
 	defer t.keepPinned(ctx)()
 	if err := pinned(t, info); err != nil {
 		return info, err
 	}
-	info.Rows, err = t.write(ctx, newWriter(out), info)
+	info.Rows, err = t.write(ctx, t.newWriter(out, info.ID), info)
 	return info, err
+}
+
+// newWriter returns a writer that encrypts if the cluster has a names key.
+func (t *taking) newWriter(out io.Writer, backup ashlar.ID) *writer {
+	w := newWriter(out)
+	w.crypter = crypter{namekey.New(t.m.NamesKey()), backup}
+	return w
 }
 
 // taking is a backup in the making.

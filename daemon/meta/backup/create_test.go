@@ -350,7 +350,7 @@ func (c *threeHosts) killedBackup() (path string) {
 	_, err := c.resume(path, os.O_RDWR|os.O_CREATE)
 	stream, errRead := os.ReadFile(path)
 	d := newReader(bytes.NewReader(stream))
-	if err := errors.Join(err, errRead, d.head(), os.Truncate(path, d.size), os.WriteFile(path+".snapshot", note, 0o600)); err != nil {
+	if err := errors.Join(err, errRead, d.head(nil), os.Truncate(path, d.size), os.WriteFile(path+".snapshot", note, 0o600)); err != nil {
 		c.t.Fatal(err)
 	}
 	c.fail(wire.BackupExport, 0)

@@ -68,7 +68,7 @@ func TestAnExportEndsWithItsFirstFailedWrite(t *testing.T) {
 	c := newThreeHosts(t, 1)
 	backup := &taking{c: c.cluster(), m: c.m, at: []ashlar.HostID{leaderHost}, index: []uint64{pinnedIndex}, followers: make([][]follower, 1)}
 	w := newWriter(&failingUpload{failing: 1})
-	_, err := backup.export(t.Context(), shardReader{}, false, func(_ []byte, after shardReader) error {
+	_, err := backup.export(t.Context(), shardReader{}, crypter{}, false, func(_ []byte, after shardReader) error {
 		_, err := backup.writeFrame(w, make([]byte, w.w.Size()+1), after) // too long for the buffer
 		return err
 	})

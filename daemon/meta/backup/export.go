@@ -123,7 +123,7 @@ func (t *taking) writeRest(ctx context.Context, w *writer, written []shardReader
 			continue
 		}
 		g.Go(func() error {
-			n, err := t.export(ctx, written[shard], interleaved, emit)
+			n, err := t.export(ctx, written[shard], w.crypter, interleaved, emit)
 			if err != nil {
 				return ashlar.E("backup: create", fmt.Sprintf("shard=%d", shard), ashlar.KindOf(err), err)
 			}
@@ -155,12 +155,12 @@ func (t *taking) writeFrame(w *writer, frame []byte, after shardReader) (done []
 }
 
 // export copies the rest of the pinned state of a shard.
-func (t *taking) export(ctx context.Context, written shardReader, interleaved bool, emit func(frame []byte, after shardReader) error) (uint64, error) {
+func (t *taking) export(ctx context.Context, written shardReader, c crypter, interleaved bool, emit func(frame []byte, after shardReader) error) (uint64, error) {
 	shard, n, rest := written.shard, written.rows, meta.ScanRequest{}
 	if n > 0 {
 		rest.Start = append(written.last, 0)
 	}
-	encode := new(pageEncoder).frame
+	encode := (&pageEncoder{crypter: c}).frame
 	if !interleaved {
 		encode = func(_ ashlar.ShardID, rows []meta.Row) []byte { return encodeFrame(frameRows, appendRows(nil, rows)) }
 		if err := emit(encodeFrame(frameShard, numbered(shard, t.index[shard])), written); err != nil {

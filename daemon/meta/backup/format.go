@@ -41,6 +41,7 @@
 //	type  payload
 //	'H'   magic "ashlar backup" 0x0a, format version (1; 1 to 5), backup id (16),
 //	      nanoseconds since 1970 (8), number of shards (4)
+//	'K'   a Lock as JSON
 //	'M'   the map, as placement/wire.Map, without the sealed keys of the data disks
 //	'S'   shard (4), applied index (8): its rows follow
 //	'R'   rows: version, key, value (bytes), one after the other, in key order;
@@ -54,6 +55,16 @@
 //
 // Version 3 is H M (P | E)* Z: the shards are interleaved, and each ends with its E. Version 4 is
 // the same, for rows that only feature level 5 can read, and version 5 for data disks with hidden names.
+//
+// # Encryption
+//
+// The backup of a cluster with a names key has version 5, and a K after its H. The payload of M, and that of
+// each P after the shard, is then encrypted with namekey.Key.Seal and followed by the tag (16). The label is the
+// magic, the backup id, the type of the frame, and for P the shard (4). The sums are those of the encrypted
+// bytes, so checking them needs no key. The work file of a recovery has no K.
+//
+// The names key never changes, and the data disks keep it under the present root secret and keyring. A restore
+// needs those disks anyway, so no rotation can lock a backup. K has the key too, for a reader without them.
 package backup
 
 import (
@@ -61,6 +72,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"hash"
@@ -92,6 +104,7 @@ const (
 	frameBytesMax = 64 * ashlar.MiB
 
 	frameHead  = 'H'
+	frameLock  = 'K'
 	frameMap   = 'M'
 	frameShard = 'S'
 	frameRows  = 'R'
@@ -110,16 +123,21 @@ type Info struct {
 	Rows    uint64
 	// Map is the cluster as it was.
 	Map *topology.Map
+	// Lock is nil unless the backup is encrypted.
+	Lock *Lock
 }
 
 // writer writes frames.
 type writer struct {
-	w    *bufio.Writer
-	sum  hash.Hash
-	size int64
+	w       *bufio.Writer
+	sum     hash.Hash
+	size    int64
+	crypter crypter
 }
 
-func newWriter(w io.Writer) *writer { return &writer{bufio.NewWriterSize(w, 1<<20), sha256.New(), 0} }
+func newWriter(w io.Writer) *writer {
+	return &writer{w: bufio.NewWriterSize(w, 1<<20), sum: sha256.New()}
+}
 
 func encodeFrame(kind byte, payload []byte) []byte {
 	b := append(make([]byte, 0, 5+len(payload)+4), kind)
@@ -152,7 +170,7 @@ func (w *writer) begin(info Info) error {
 // interleavedVersion returns the lowest version with interleaved shards that may hold a cluster's rows.
 func interleavedVersion(m *topology.Map) byte {
 	switch level := m.Stored.GatewayLevelMin(); {
-	case level >= topology.Level7:
+	case level >= topology.Level7, m.NamesKey() != nil:
 		return formatLevel7
 	case level >= topology.Level5:
 		return formatLevel5
@@ -168,13 +186,22 @@ func (w *writer) beginVersion(info Info, version byte) error {
 	if err := w.frame(frameHead, b); err != nil {
 		return err
 	}
+	if w.crypter.key != nil {
+		lock, err := json.Marshal(info.Lock)
+		if err == nil {
+			err = w.frame(frameLock, lock)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	saved := *info.Map
 	saved.Keys = topology.DiskKeys{Names: saved.Keys.Names} // a replaced root secret must not open a keyring in an old backup
 	m, err := proto.MarshalOptions{Deterministic: true}.Marshal(wire.FromMap(&saved))
 	if err != nil {
 		return err
 	}
-	return w.frame(frameMap, m)
+	return w.frame(frameMap, w.crypter.seal(frameMap, m))
 }
 
 func (w *writer) rows(rows []meta.Row) error { return w.frame(frameRows, appendRows(nil, rows)) }
@@ -201,6 +228,8 @@ func (w *writer) end(rows uint64) error {
 type Visitor struct {
 	Rows func(ashlar.ShardID, []meta.Row) error // it may keep the rows
 	End  func(shard ashlar.ShardID, rows uint64) error
+	// Unlock is needed for an encrypted backup.
+	Unlock Unlock
 }
 
 // Read reads a whole stream, checks every sum, and tells the visitor what is in
@@ -220,6 +249,7 @@ type reader struct {
 	sum     hash.Hash
 	info    Info
 	version byte
+	crypter crypter
 	size    int64 // of the frames in sum
 	torn    bool  // the frame after them is incomplete or damaged
 }
@@ -279,12 +309,16 @@ func (d *reader) want(kind byte, size int) ([]byte, error) {
 }
 
 func (d *reader) run(v Visitor) error {
-	if err := d.head(); err != nil {
+	if err := d.head(v.Unlock); err != nil {
 		return err
 	}
 	if err := d.shards(v); err != nil {
 		return err
 	}
+	return d.end()
+}
+
+func (d *reader) end() error {
 	kind, b, sum, err := d.next()
 	switch {
 	case err != nil:
@@ -310,7 +344,7 @@ func (d *reader) shards(v Visitor) error {
 	return nil
 }
 
-func (d *reader) head() error {
+func (d *reader) head(unlock Unlock) error {
 	invalid := func(format string, args ...any) error {
 		return ashlar.E("backup: read", "", ashlar.Invalid, fmt.Errorf(format, args...))
 	}
@@ -328,7 +362,13 @@ func (d *reader) head() error {
 	copy(d.info.ID[:], b[1:])
 	d.info.Created = time.Unix(0, int64(binary.LittleEndian.Uint64(b[17:]))).UTC()
 	d.info.Shards = int(binary.LittleEndian.Uint32(b[25:]))
+	if err := d.unlock(unlock); err != nil {
+		return err
+	}
 	if b, err = d.want(frameMap, -1); err != nil {
+		return err
+	}
+	if b, err = d.crypter.open(frameMap, b); err != nil {
 		return err
 	}
 	w := &wire.Map{}

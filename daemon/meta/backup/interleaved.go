@@ -13,14 +13,17 @@ import (
 )
 
 // pageEncoder makes P frames, and reuses its buffers.
-type pageEncoder struct{ rows, payload []byte }
+type pageEncoder struct {
+	crypter       crypter
+	rows, payload []byte
+}
 
 func (e *pageEncoder) frame(shard ashlar.ShardID, rows []meta.Row) []byte {
 	e.rows = appendRows(e.rows[:0], rows)
 	e.payload = slices.Grow(binary.LittleEndian.AppendUint32(e.payload[:0], uint32(shard)), s2.MaxEncodedLen(len(e.rows)))
 	//lint:ignore SA1019 the backup format has S2 blocks, and earlier releases must read it
 	block := s2.Encode(e.payload[4:cap(e.payload)], e.rows)
-	return encodeFrame(framePage, append(e.payload, block...))
+	return encodeFrame(framePage, e.crypter.seal(framePage, append(e.payload, block...)))
 }
 
 func decompress(shard ashlar.ShardID, payload []byte) ([]byte, error) {
@@ -45,6 +48,9 @@ func newShardReaders(n int) []shardReader {
 func (d *reader) interleaved(shards []shardReader, v Visitor) error {
 	for open := len(shards); open > 0; {
 		kind, b, _, err := d.next()
+		if err == nil && kind == framePage {
+			b, err = d.crypter.open(kind, b)
+		}
 		if err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/namekey"
 )
 
 // Upload is a destination that stores the stream with a delay. Its methods are called one at a time.
@@ -36,6 +37,8 @@ type position struct {
 	Size    int64           `json:"size"`
 	Sum     []byte          `json:"sum"` // the state of SHA-256
 	Shards  []shardPosition `json:"shards"`
+	// KeyID is that of the Lock, or 0.
+	KeyID uint32 `json:"key_id,omitempty"`
 }
 
 type shardPosition struct {
@@ -44,7 +47,7 @@ type shardPosition struct {
 	Ended bool   `json:"ended"`
 }
 
-// ResumeUpload is Resume for an upload. The Info of a continued backup has the current map.
+// ResumeUpload is Resume for an upload. The Info of a continued backup has the current map, and no Lock.
 func ResumeUpload(ctx context.Context, c Cluster, u Upload) (info Info, kept int64, err error) {
 	if b := u.Position(); b != nil {
 		var p position
@@ -61,6 +64,7 @@ func ResumeUpload(ctx context.Context, c Cluster, u Upload) (info Info, kept int
 		if t.resumable(newShardReaders(info.Shards)) {
 			t.marker = &marker{upload: u, at: position{
 				snapshot: t.snapshot(info.ID), Cluster: t.m.Cluster.String(), Created: info.Created, Shards: make([]shardPosition, info.Shards),
+				KeyID: namekey.New(t.m.NamesKey()).ID(),
 			}}
 		}
 		return nil
@@ -73,11 +77,11 @@ func (p position) completeUpload(ctx context.Context, c Cluster, u Upload) (info
 	t := p.find(ctx, c)
 	defer t.release()
 	defer t.keepPinned(ctx)()
-	w, written := newWriter(u), newShardReaders(len(p.Shards))
+	w, written := t.newWriter(u, p.Backup), newShardReaders(len(p.Shards))
 	for i, s := range p.Shards {
 		written[i].rows, written[i].last, written[i].ended = s.Rows, s.Last, s.Ended
 	}
-	if !t.resumable(written) || w.sum.(encoding.BinaryUnmarshaler).UnmarshalBinary(p.Sum) != nil {
+	if !t.resumable(written) || p.KeyID != w.crypter.key.ID() || w.sum.(encoding.BinaryUnmarshaler).UnmarshalBinary(p.Sum) != nil {
 		return Info{}, 0, nil
 	}
 	w.size, t.marker = p.Size, &marker{upload: u, at: p}

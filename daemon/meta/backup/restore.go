@@ -72,7 +72,7 @@ func importAll(ctx context.Context, c Cluster, in io.Reader, amended bool) (Info
 	im.ctx, im.cancel = context.WithCancelCause(ctx)
 	defer im.cancel(nil)
 	counts := map[ashlar.ShardID]uint64{}
-	info, err := Read(in, Visitor{Rows: im.rows, End: func(shard ashlar.ShardID, n uint64) error {
+	info, err := Read(in, Visitor{Unlock: WithKey(c.Maps().NamesKey()), Rows: im.rows, End: func(shard ashlar.ShardID, n uint64) error {
 		counts[shard] = n
 		return nil
 	}})
@@ -233,7 +233,7 @@ type Place interface {
 // is done again with the same stream. Kind Denied: the cluster is not empty.
 func Restore(ctx context.Context, place Place, dial func(ashlar.HostID) (wire.Shards, error),
 	open func() (io.ReadCloser, error), adopted func() error) (Info, error) {
-	return RestoreAmended(ctx, place, dial, open, adopted, nil)
+	return RestoreAmended(ctx, place, dial, open, adopted, nil, nil)
 }
 
 // Amendment changes rows of shard 0 after all rows are imported, and before the cluster serves.
@@ -244,10 +244,10 @@ type Amendment interface {
 	Apply(ctx context.Context, rows meta.Store, run ashlar.ID, backup Info) error
 }
 
-// RestoreAmended is Restore with an amendment, which may be nil.
+// RestoreAmended is Restore with an amendment, and with the key of an encrypted backup. Both may be nil.
 func RestoreAmended(ctx context.Context, place Place, dial func(ashlar.HostID) (wire.Shards, error),
-	open func() (io.ReadCloser, error), adopted func() error, amendment Amendment) (Info, error) {
-	info, err := readAll(open, func(r io.Reader) (Info, error) { return Read(r, Visitor{}) })
+	open func() (io.ReadCloser, error), adopted func() error, amendment Amendment, unlock Unlock) (Info, error) {
+	info, err := readAll(open, func(r io.Reader) (Info, error) { return Read(r, Visitor{Unlock: unlock}) })
 	if err != nil {
 		return info, err
 	}
@@ -282,7 +282,7 @@ func RestoreAmended(ctx context.Context, place Place, dial func(ashlar.HostID) (
 		// Before the first row: a later run would take the rows of another backup for its own.
 		var head bytes.Buffer
 		again := newReader(io.TeeReader(r, &head))
-		if err := again.head(); err != nil {
+		if err := again.head(unlock); err != nil {
 			return info, err
 		}
 		if again.info.ID != info.ID {

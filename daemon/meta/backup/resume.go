@@ -78,7 +78,8 @@ func (s snapshot) complete(ctx context.Context, c Cluster, f *os.File, out io.Wr
 	defer t.release()
 	defer t.keepPinned(ctx)()
 	d, written := newReader(io.NewSectionReader(f, 0, math.MaxInt64)), newShardReaders(len(t.at))
-	if d.head() != nil || d.info.ID != s.Backup || d.info.Shards != len(t.at) || d.version < formatInterleaved ||
+	if d.head(WithKey(t.m.NamesKey())) != nil || (d.info.Lock == nil) != (t.m.NamesKey() == nil) ||
+		d.info.ID != s.Backup || d.info.Shards != len(t.at) || d.version < formatInterleaved ||
 		d.info.Map.Cluster != t.m.Cluster || slices.Max(t.at) == 0 {
 		return Info{}, 0, nil
 	}
@@ -87,7 +88,7 @@ func (s snapshot) complete(ctx context.Context, c Cluster, f *os.File, out io.Wr
 		return Info{}, 0, nil
 	}
 	if err = cutAt(f, d.size); err == nil {
-		w := newWriter(out)
+		w := t.newWriter(out, s.Backup)
 		w.sum, w.size = d.sum, d.size
 		d.info.Rows, err = t.writeRest(ctx, w, written, true)
 	}

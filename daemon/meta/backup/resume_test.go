@@ -92,7 +92,7 @@ func TestAKilledBackupContinues(t *testing.T) {
 		return 9
 	}
 	d := newReader(bytes.NewReader(complete))
-	if err := d.head(); err != nil {
+	if err := d.head(nil); err != nil {
 		t.Fatal(err)
 	}
 	for size := int(d.size); ; size += 5 {

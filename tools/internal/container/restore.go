@@ -30,9 +30,9 @@ func (o *Container) Restore(ctx context.Context, path string, steps RestoreSteps
 		if err := c.CheckState(seeRecover); err != nil {
 			return err
 		}
-		info, err := verifyBackup(ctx, path)
+		info, err := verifyBackup(ctx, path, c.StatePath("backup"), steps.Unlock)
 		if err != nil {
-			return invalid("%w. The daily backups are in %s", err, c.StatePath("backup"))
+			return err
 		}
 		if info.Map.Cluster != rec.Plan.ID {
 			return denied("%s is a backup of another store", path)
@@ -76,13 +76,16 @@ func Backups() []string {
 	return append(daily, others...)
 }
 
-func verifyBackup(ctx context.Context, path string) (backup.Info, error) {
+func verifyBackup(ctx context.Context, path, dailyDir string, unlock backup.Unlock) (info backup.Info, err error) {
 	f, err := backupfile.Open(ctx, path, nil)
-	if err != nil {
-		return backup.Info{}, err
+	if err == nil {
+		defer f.Close()
+		info, err = backup.Read(f, backup.Visitor{Unlock: unlock})
 	}
-	defer f.Close()
-	return backup.Read(f, backup.Visitor{})
+	if err != nil && !errors.Is(err, backup.ErrLocked) {
+		err = invalid("%w. The daily backups are in %s", err, dailyDir)
+	}
+	return info, err
 }
 
 // emptyQuorum keeps the quorum of a restore that is continued.

@@ -224,6 +224,8 @@ func (r *Running) release(ctx context.Context, held []standing) error {
 
 // RestoreSteps are the parts of a restore that its command supplies.
 type RestoreSteps struct {
+	// Unlock finds the key of an encrypted backup.
+	Unlock backup.Unlock
 	// Preview, if set, says what the restore would cost a store that runs, and can reject it.
 	Preview func(context.Context) error
 	// Confirm asks the operator before the first change.
@@ -245,9 +247,9 @@ type RestoreSteps struct {
 // Restore stops the services of all containers, gives them an empty quorum, and restores the backup
 // at path. It continues or repeats a restore that was interrupted.
 func (r *Running) Restore(ctx context.Context, path string, steps RestoreSteps) error {
-	info, err := verifyBackup(ctx, path)
+	info, err := verifyBackup(ctx, path, r.StatePath("backup"), steps.Unlock)
 	if err != nil {
-		return invalid("%w. The daily backups are in %s", err, r.StatePath("backup"))
+		return err
 	}
 	return r.restore(ctx, info, steps)
 }

@@ -114,7 +114,7 @@ func (r *Run) checkBackup(ctx context.Context, open func() (io.ReadCloser, error
 	}
 	defer in.Close()
 	c := &comparison{Run: r, names: map[ashlar.BucketID]string{}, seed: maphash.MakeSeed(), waiting: map[string]savedVersion{}}
-	c.info, err = backup.Read(in, backup.Visitor{Rows: func(_ ashlar.ShardID, rows []meta.Row) error {
+	c.info, err = backup.Read(in, backup.Visitor{Unlock: r.UnlockBackup, Rows: func(_ ashlar.ShardID, rows []meta.Row) error {
 		for _, found := range rows {
 			if err := c.seeSaved(ctx, found); err != nil {
 				return err

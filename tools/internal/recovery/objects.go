@@ -197,7 +197,7 @@ func (r *Run) allShards() (ids []ashlar.ShardID) {
 // minutes, but restored disks also bring back content that was freed long ago.
 func (r *Run) searchEarlierRows(ctx context.Context, rows meta.Store, reverter *store.Reverter) error {
 	for _, path := range r.Backups {
-		if err := reverter.Search(func(see func(meta.Row)) error { return readBackup(ctx, path, see) }); err != nil {
+		if err := reverter.Search(func(see func(meta.Row)) error { return r.readBackup(ctx, path, see) }); err != nil {
 			r.say("Warning: the backup %s was not searched: %v", path, err)
 		}
 	}
@@ -231,19 +231,20 @@ func (r *Run) searchEarlierRows(ctx context.Context, rows meta.Store, reverter *
 }
 
 // readBackup verifies a backup before it shows any row.
-func readBackup(ctx context.Context, path string, see func(meta.Row)) error {
+func (r *Run) readBackup(ctx context.Context, path string, see func(meta.Row)) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	if _, err := backup.Read(file, backup.Visitor{}); err != nil {
+	unlock := backup.WithKey(r.Place.Map().NamesKey())
+	if _, err := backup.Read(file, backup.Visitor{Unlock: unlock}); err != nil {
 		return err
 	}
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	_, err = backup.Read(file, backup.Visitor{Rows: func(_ ashlar.ShardID, rows []meta.Row) error {
+	_, err = backup.Read(file, backup.Visitor{Unlock: unlock, Rows: func(_ ashlar.ShardID, rows []meta.Row) error {
 		for _, row := range rows {
 			see(row)
 		}

@@ -22,10 +22,11 @@ import (
 )
 
 // RestoreBackup is backup.Restore, but access keys and certificates that were revoked since the backup stay
-// so. It needs Place, Hosts, StartHosts and Out, and for a backup of version 6 what opens the keys on the data disks.
+// so. It needs Place, Hosts, StartHosts and Out. An encrypted backup needs UnlockBackup, and one of version 6
+// what opens the keys on the data disks.
 func (r *Run) RestoreBackup(ctx context.Context, open func() (io.ReadCloser, error)) (backup.Info, error) {
 	defer r.out().Clear()
-	return backup.RestoreAmended(ctx, r.Place, r.Hosts.Shards, open, r.StartHosts, revocations{r, open})
+	return backup.RestoreAmended(ctx, r.Place, r.Hosts.Shards, open, r.StartHosts, revocations{r, open}, r.UnlockBackup)
 }
 
 // revocations implements backup.Amendment.

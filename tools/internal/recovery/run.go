@@ -13,6 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/client"
+	"ashlar/daemon/meta/backup"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -67,6 +68,8 @@ type Run struct {
 	Changed bool
 	// Command repeats this run, without --dry-run and --accept-data-loss.
 	Command string
+	// UnlockBackup finds the key of an encrypted backup for RestoreBackup and PreviewRestore.
+	UnlockBackup backup.Unlock
 	// ApproveRestore, if set, can stop RestoreBackup before the restored rows serve. Previewed says that
 	// PreviewRestore has named the hidden versions already.
 	ApproveRestore func(Effect) error

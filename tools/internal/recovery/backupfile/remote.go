@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3client"
+	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/cli/ui"
 )
 
@@ -98,6 +100,28 @@ func (r Remote) call(ctx context.Context, attempts int, call s3client.Call, doc 
 
 // firstAttempts are for the first request of a command, so that a wrong URL fails quickly.
 const firstAttempts = 3
+
+// CheckOutside rejects an S3 store that is the cluster with that id, under whatever address.
+func (r Remote) CheckOutside(ctx context.Context, cluster string) error {
+	var named string
+	err := r.retry(ctx, firstAttempts, func() error {
+		resp, err := r.client.Open(ctx, s3client.Call{Method: http.MethodGet, Query: url.Values{replicator.SubresourceImport: {""}}})
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		named = resp.Header.Get(replicator.ClusterHeader) // a denial has it too
+		return s3client.Decode(resp, nil)
+	})
+	if named == cluster {
+		return exit.Errorf(exit.Rejected, "nothing was written, because %v is in the cluster that the backup is of, "+
+			"where it would be lost with the metadata. Name a bucket of another S3 store, or a directory", r)
+	}
+	if errors.As(err, &s3client.ConnError{}) {
+		return err
+	}
+	return ctx.Err() // another store may respond to this request with any error
+}
 
 // list returns the names of the objects below the prefix that begin with start.
 func (r Remote) list(ctx context.Context, start string) (names []string, err error) {

@@ -58,25 +58,28 @@ func (s KeySource) Keyring(ctx context.Context) ([]byte, error) {
 	return opened.Keyring, nil
 }
 
-// find asks the quorum only if no local disk has keys, as on a server with only a gateway.
-func (s KeySource) find(ctx context.Context) (*recovery.DiskKeys, error) {
-	var cfg daemon.Config
-	var err error
+// devices returns the named devices, or else those of this server or of the dev cluster.
+func (s KeySource) devices() ([]string, error) {
 	switch {
 	case len(s.Devices) > 0:
-		return recovery.FindKeys(ctx, s.Devices, "")
+		return s.Devices, nil
 	case s.Target.IsDev():
-		cfg.Disks, err = dev.DisksOf(s.Target.Dir)
-	default:
-		err = readIfThere("daemon", &cfg)
+		return dev.DisksOf(s.Target.Dir)
 	}
+	var cfg daemon.Config
+	if err := readIfThere("daemon", &cfg); err != nil || len(cfg.Disks) > 0 {
+		return cfg.Disks, err
+	}
+	return []string{diskmgr.Auto}, nil
+}
+
+// find asks the quorum only if no local disk has keys, as on a server with only a gateway.
+func (s KeySource) find(ctx context.Context) (*recovery.DiskKeys, error) {
+	devices, err := s.devices()
 	if err != nil {
 		return nil, err
 	}
-	if len(cfg.Disks) == 0 {
-		cfg.Disks = []string{diskmgr.Auto}
-	}
-	if found, err := recovery.FindKeys(ctx, cfg.Disks, ""); found != nil || err != nil {
+	if found, err := recovery.FindKeys(ctx, devices, ""); found != nil || err != nil || len(s.Devices) > 0 {
 		return found, err
 	}
 	if _, err := os.Stat(connect.GatewayFile); s.Target.IsDev() || len(s.Target.Members) == 0 && err != nil {

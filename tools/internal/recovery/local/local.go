@@ -40,6 +40,8 @@ type Recovery struct {
 	Target connect.Target
 	// KeyringFile overrides that of gateway.toml.
 	KeyringFile string
+	// SecretFile has the root secret for BackupKey, in place of this server's.
+	SecretFile string
 	// StateDirs are those of services whose configuration is not in /etc/ashlar.
 	StateDirs []string
 	// Version is that of the program, for the services of a dev cluster.
@@ -49,6 +51,8 @@ type Recovery struct {
 	// InContainer words the next steps for a container.
 	InContainer bool
 
+	// backupKey is the last result of BackupKey.
+	backupKey []byte
 	// startDaemon is nil where the operator starts the daemons.
 	startDaemon func() error
 	// copies are the state directories that were copied while in use. onDevices says that their disks were not.
@@ -134,6 +138,7 @@ func (r *Recovery) Restore(ctx context.Context, open func() (io.ReadCloser, erro
 	if err := r.ownKeyring(); err != nil && r.KeyringFile != "" { // most restores need none
 		return backup.Info{}, err
 	}
+	r.UnlockBackup = r.BackupKey(ctx)
 	return r.RestoreBackup(ctx, open)
 }
 

@@ -68,7 +68,7 @@ func TestRestoreFromBackup(t *testing.T) {
 	clustertest.PutAll(t, client, clustertest.ShortSamples(43, "newer"))
 	before := c.Placement().Map()
 	c.Close()
-	damaged(t, path)
+	damaged(t, path, backup.Visitor{Unlock: backup.WithKey(before.NamesKey())})
 
 	if err := os.RemoveAll(filepath.Join(cfg.Dir, "placement")); err != nil {
 		t.Fatal(err)
@@ -178,21 +178,21 @@ func TestRestoreOfABackupFromBeforeMoves(t *testing.T) {
 
 // damaged demands that a backup with one bit changed anywhere, or cut short, is
 // refused.
-func damaged(t *testing.T, path string) {
+func damaged(t *testing.T, path string, v backup.Visitor) {
 	whole, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := backup.Read(bytes.NewReader(whole), backup.Visitor{}); err != nil {
+	if _, err := backup.Read(bytes.NewReader(whole), v); err != nil {
 		t.Fatal(err)
 	}
 	for at := 0; at < len(whole); at += 1 + len(whole)/300 {
 		bad := bytes.Clone(whole)
 		bad[at] ^= 0x10
-		if _, err := backup.Read(bytes.NewReader(bad), backup.Visitor{}); err == nil {
+		if _, err := backup.Read(bytes.NewReader(bad), v); err == nil {
 			t.Errorf("a bit at %d of %d is changed and nobody notices", at, len(whole))
 		}
-		if _, err := backup.Read(bytes.NewReader(whole[:at]), backup.Visitor{}); err == nil {
+		if _, err := backup.Read(bytes.NewReader(whole[:at]), v); err == nil {
 			t.Errorf("%d of %d bytes are taken for a backup", at, len(whole))
 		}
 	}

@@ -52,7 +52,7 @@ func TestBackupOutlivesTheLeader(t *testing.T) {
 			}}, err
 		}}, &stream)
 		keys := ""
-		_, errRead := backup.Read(&stream, backup.Visitor{Rows: func(_ ashlar.ShardID, rows []meta.Row) error {
+		_, errRead := backup.Read(&stream, backup.Visitor{Unlock: unlockBackup, Rows: func(_ ashlar.ShardID, rows []meta.Row) error {
 			for _, row := range rows {
 				if row.Key[0] == 'T' {
 					keys += string(row.Key)

@@ -118,7 +118,7 @@ func (c *conn) noteExport(req wire.BackupRequest, page meta.ScanPage) {
 
 func (u *backupUpload) verify() error {
 	rows := map[ashlar.ShardID][]meta.Row{}
-	info, err := backup.Read(bytes.NewReader(u.stream), backup.Visitor{Rows: func(shard ashlar.ShardID, more []meta.Row) error {
+	info, err := backup.Read(bytes.NewReader(u.stream), backup.Visitor{Unlock: unlockBackup, Rows: func(shard ashlar.ShardID, more []meta.Row) error {
 		rows[shard] = append(rows[shard], more...)
 		return nil
 	}})

@@ -224,7 +224,7 @@ func (w *world) restore(ctx context.Context, stream []byte) error {
 	w.elect()
 	time.Sleep(time.Second)
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(stream)), nil }
-	run := &recovery.Run{Place: w.operator, Hosts: w.operatorsHosts, Out: io.Discard, StartHosts: func() error {
+	run := &recovery.Run{Place: w.operator, Hosts: w.operatorsHosts, Out: io.Discard, UnlockBackup: unlockBackup, StartHosts: func() error {
 		for _, h := range w.hosts {
 			w.start(h)
 		}

@@ -30,7 +30,7 @@ func TestARestoreNamesItsLossesAndCanBeDeclined(t *testing.T) {
 			out.Reset()
 		}
 		preview := func(when string, want recovery.Effect) {
-			got, err := (&recovery.Run{Place: h.operator, Hosts: h.operatorsHosts, Out: &out}).PreviewRestore(h.ctx, open)
+			got, err := (&recovery.Run{Place: h.operator, Hosts: h.operatorsHosts, Out: &out, UnlockBackup: unlockBackup}).PreviewRestore(h.ctx, open)
 			must(err)
 			check(when, got, want)
 		}
@@ -48,7 +48,7 @@ func TestARestoreNamesItsLossesAndCanBeDeclined(t *testing.T) {
 		h.startOperator()
 		time.Sleep(time.Second)
 		declined := errors.New("declined")
-		run := &recovery.Run{Place: h.operator, Hosts: h.operatorsHosts, Out: &out}
+		run := &recovery.Run{Place: h.operator, Hosts: h.operatorsHosts, Out: &out, UnlockBackup: unlockBackup}
 		run.StartHosts = func() error {
 			for _, one := range h.hosts {
 				h.start(one)

@@ -112,7 +112,7 @@ func (h *histories) restoreWatched(stream []byte, reached func(moment string)) {
 	h.elect()
 	h.startOperator()
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(stream)), nil }
-	_, err := backup.Restore(h.ctx, watchedPlace{h.operator, reached}, h.operatorsHosts.Shards, open, func() error {
+	_, err := backup.RestoreAmended(h.ctx, watchedPlace{h.operator, reached}, h.operatorsHosts.Shards, open, func() error {
 		reached("adopted")
 		for i, one := range h.hosts {
 			h.start(one)
@@ -122,7 +122,7 @@ func (h *histories) restoreWatched(stream []byte, reached func(moment string)) {
 			}
 		}
 		return nil
-	})
+	}, nil, unlockBackup)
 	if err != nil {
 		h.t.Error(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/meta/backup"
 	"ashlar/daemon/piece"
 	"ashlar/placement/topology"
 	"ashlar/segment"
@@ -32,6 +33,9 @@ var seedsWithNames = []uint64{
 
 // simulatedKeys is what the gateways would create. Nothing opens its Sealed.
 var simulatedKeys = topology.DiskKeys{Sealed: `{"format":1}`, Names: "a names key of exactly 32 bytes."}
+
+// unlockBackup is an operator who has the keyring.
+var unlockBackup = backup.WithKey([]byte(simulatedKeys.Names))
 
 // hiding is the state of a run with hidden names. world.mu guards it.
 type hiding struct {

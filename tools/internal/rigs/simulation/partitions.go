@@ -128,7 +128,7 @@ func (w *world) completeOthers(buckets map[ashlar.BucketID]bool) {
 // completeRestored completes the splits and merges that a restored backup has brought back, as the job of a real gateway does.
 func (w *world) completeRestored(stream []byte) {
 	buckets := map[ashlar.BucketID]bool{}
-	_, err := backup.Read(bytes.NewReader(stream), backup.Visitor{Rows: func(_ ashlar.ShardID, rows []meta.Row) error {
+	_, err := backup.Read(bytes.NewReader(stream), backup.Visitor{Unlock: unlockBackup, Rows: func(_ ashlar.ShardID, rows []meta.Row) error {
 		for _, r := range rows {
 			if r.Key[0] == row.KindRelocation {
 				buckets[ashlar.BucketID(r.Key[1:])] = true

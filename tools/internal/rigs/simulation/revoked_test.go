@@ -78,7 +78,7 @@ func TestARestoreBringsNoRevokedKeyBack(t *testing.T) {
 		open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(stream)), nil }
 		ctx, cancel := context.WithCancel(h.ctx)
 		defer cancel()
-		run := &recovery.Run{Place: h.operator, Hosts: h.operatorsHosts, Out: interrupter{"stays deleted", cancel}, StartHosts: func() error {
+		run := &recovery.Run{Place: h.operator, Hosts: h.operatorsHosts, UnlockBackup: unlockBackup, Out: interrupter{"stays deleted", cancel}, StartHosts: func() error {
 			for _, one := range h.hosts {
 				h.start(one)
 			}
