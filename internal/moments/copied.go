@@ -76,7 +76,8 @@ func (s Service) UncheckedCopy(dir string) bool { return !s.UncheckedSince(dir).
 // UncheckedSince returns when an unchecked copy was recognized, or else zero.
 func (s Service) UncheckedSince(dir string) time.Time {
 	inv, _ := s.readInventory(dir) // see CopiedInUse
-	if s.CopiedInUse(dir) || inv.Unchecked && inv.Found.IsZero() {
+	// No check would begin after a time that a wrong clock has put into the future.
+	if s.CopiedInUse(dir) || inv.Unchecked && (inv.Found.IsZero() || inv.Found.After(time.Now())) {
 		return time.Now()
 	}
 	return inv.Found

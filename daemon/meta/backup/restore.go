@@ -275,7 +275,7 @@ func RestoreAmended(ctx context.Context, place Place, dial func(ashlar.HostID) (
 			}
 		}
 		if err != nil {
-			return info, err
+			return info, fmt.Errorf("metadata shard 0 does not respond: check that the daemons run, and run the command again: %w", err)
 		}
 	}
 	if _, err := readAll(open, func(r io.Reader) (Info, error) {
