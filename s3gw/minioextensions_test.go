@@ -138,8 +138,8 @@ func TestLimitsOfForcedDeletion(t *testing.T) {
 	for _, key := range []string{"a/b", "/a/b"} {
 		w.with(t, rootOfHome, "PUT", "/bucket/"+key, "", s3.VerbatimKeys, "true").want(t, 200, "")
 	}
-	force(rootOfHome, "/bucket//a/").want(t, 204, "")
-	force(rootOfHome, "/bucket//a/").has(t, 400, "just been deleted")
+	force(rootOfHome, "/bucket//a/").has(t, 400, "would delete both")
+	force(rootOfHome, "/bucket//a/", s3.VerbatimKeys, "true").want(t, 204, "")
 	force(rootOfHome, "/bucket/a?versionId=null").want(t, 204, "")
 	force(rootOfHome, "/bucket/a", "If-Match", "*").want(t, 400, "InvalidRequest")
 	force(w.user(t, "bob", allowAsMinIO(`"s3:Delete*"`, "arn:aws:s3:::*")), "/bucket").has(t, 403, "s3:ForceDeleteBucket")

@@ -50,9 +50,7 @@ func (c *call) resolveKeys() (err error) {
 	case c.route.op == "ListMultipartUploads":
 		err = c.resolveUploadPrefix()
 	case c.route.op == "DeleteObject" && c.purgesFolder():
-		c.key, err = c.resolveDeletedKey(c.key, c.hasObjectOrFolder)
-	case c.route.op == "DeleteObject":
-		c.key, err = c.resolveDeletedKey(c.key, c.hasVersions)
+		c.key, err = c.resolveKey(c.bucket, c.key, c.hasObjectOrFolder)
 	default:
 		c.key, err = c.resolveKey(c.bucket, c.key, c.hasVersions)
 	}
@@ -126,11 +124,57 @@ func (c *call) resolveDeleteKeys(sent []s3.DeleteKey) (resolved []s3.DeleteKey, 
 	resolved = slices.Clone(sent)
 	each(len(sent), deletesAtOnce, func(i int) {
 		if key, malformed := s3.ParseKey(sent[i].Key); malformed == nil { // the deletion reports that
-			key, failures[i] = c.resolveDeletedKey(key, c.hasVersions)
+			key, failures[i] = c.resolveKey(c.bucket, key, c.hasVersions)
 			resolved[i].Key = string(key)
 		}
 	})
 	return resolved, failures
+}
+
+// If a bucket has both /a and a, removing /a makes it a spelling of a. An SDK that lost the response repeats
+// the request, at any gateway, and would then remove a too. So the first request is rejected already.
+const ambiguousDeletion = "The bucket has this key both with and without the leading slash, so repeating this request would delete both. " +
+	"Delete the key with the slash in the console, or sign the header " + s3.VerbatimKeys + ": true. To delete both, delete the one without the slash first."
+
+// isRespelled reports whether a resolved key would stand for another one once it is deleted.
+func (c *call) isRespelled(key s3.Key) bool {
+	return c.s.minio && keyAtMinIO(key) != key && !c.wantsVerbatimKeys()
+}
+
+// checkDeletion rejects the deletion of a resolved key if its repetition would delete the other spelling,
+// unless the request's batch does that anyway. It follows authorization, because it reveals which keys exist.
+func (c *call) checkDeletion(k s3.DeleteKey, batch []s3.DeleteKey) error {
+	if !c.isRespelled(s3.Key(k.Key)) {
+		return nil
+	}
+	if k.Key = string(keyAtMinIO(s3.Key(k.Key))); slices.Contains(batch, k) {
+		return nil
+	}
+	if k.VersionID == "" {
+		b, err := c.s.backend.HeadBucket(c.ctx, string(c.bucket))
+		if err != nil || b.Versioning != "" { // a delete marker keeps the key in use
+			return withBucketOrNil(err, c.bucket)
+		}
+	}
+	_, err := c.s.backend.HeadObject(c.ctx, string(c.bucket), k.Key, k.VersionID)
+	switch {
+	case err == nil, errors.As(err, new(*store.MarkerError)):
+		return s3.E(s3.InvalidRequest, ambiguousDeletion)
+	case errors.Is(err, store.ErrNoSuchKey), errors.Is(err, store.ErrNoSuchVersion):
+		return nil
+	}
+	return withBucket(err, c.bucket)
+}
+
+// checkPurge is checkDeletion for the forced deletion of a folder.
+func (c *call) checkPurge() error {
+	if !c.isRespelled(c.key) {
+		return nil
+	}
+	if has, err := c.hasObjectOrFolder(c.bucket, keyAtMinIO(c.key)); !has || err != nil {
+		return withBucketOrNil(err, c.bucket)
+	}
+	return s3.E(s3.InvalidRequest, ambiguousDeletion)
 }
 
 // hasVersions reports whether a key has an object or a delete marker.

@@ -10,7 +10,6 @@ import (
 
 	"ashlar/internal/seedtest"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/limits/boundedmap"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
@@ -80,9 +79,6 @@ func TestLeadingSlashesAgainstAModel(t *testing.T) {
 		sizes := map[string]int{} // 0 is a delete marker
 		for step := range 150 {
 			level.Store(uint32(min(6, 5+random.IntN(8))))
-			w.server.slashDeletions.mu.Lock()
-			w.server.slashDeletions.byKey = boundedmap.Map[string, *slashDeletion]{} // no step is a retry of an earlier one
-			w.server.slashDeletions.mu.Unlock()
 			operation, verbatim := random.IntN(7), random.IntN(8) == 0
 			pick := func() (sent, used string) {
 				sent = spellings[random.IntN(len(spellings))]
@@ -95,6 +91,7 @@ func TestLeadingSlashesAgainstAModel(t *testing.T) {
 			}
 			sent, key := pick()
 			target, body, header := "/bucket/"+sent, strings.Repeat("x", 10+step), []string{s3.VerbatimKeys, fmt.Sprint(verbatim)}
+			ambiguous := !versioned && !verbatim && meanings[key] != key && sizes[meanings[key]] > 0
 			switch operation {
 			case 0:
 				w.postForm(t, credential{}, sent).want(t, 204, "")
@@ -119,11 +116,19 @@ func TestLeadingSlashesAgainstAModel(t *testing.T) {
 					t.Fatalf("step %d: GET %s: %d with %d bytes, want those of %s in %v", step, sent, a.status, len(a.body), key, sizes)
 				}
 			case 5:
+				if ambiguous {
+					w.with(t, rootOfHome, "DELETE", target, "", header...).want(t, 400, "InvalidRequest")
+					break
+				}
 				for range 2 { // the first response is lost
 					w.with(t, rootOfHome, "DELETE", target, "", header...).want(t, 204, "")
 				}
 				sizes[key] = 0
 			case 6:
+				if ambiguous {
+					w.with(t, rootOfHome, "POST", "/bucket?delete", deletionOf(sent, sent), header...).has(t, 200, "InvalidRequest")
+					break
+				}
 				w.with(t, rootOfHome, "POST", "/bucket?delete", deletionOf(sent, sent), header...).has(t, 200, "<Deleted><Key>"+sent+"<")
 				sizes[key] = 0
 			}
@@ -176,18 +181,39 @@ func TestANewPolicyHidesNoObject(t *testing.T) {
 	w.wantKeys(t)
 }
 
+// No deletion succeeds whose repetition would reach the other spelling, so no gateway has to remember one.
 func TestARepeatedDeletionSparesTheOtherSpelling(t *testing.T) {
 	w := minioBucket(t)
-	for _, key := range []string{"a", "/a"} {
-		w.with(t, rootOfHome, "PUT", "/bucket/"+key, "", s3.VerbatimKeys, "true").want(t, 200, "")
+	putBoth := func() {
+		for _, key := range []string{"a", "/a"} {
+			w.with(t, rootOfHome, "PUT", "/bucket/"+key, "", s3.VerbatimKeys, "true").want(t, 200, "")
+		}
 	}
+	putBoth()
+	w.as(t, rootOfHome, "DELETE", "/bucket//a", "").has(t, 400, s3.VerbatimKeys)
+	w.as(t, rootOfHome, "DELETE", "/bucket//a?versionId=null", "").want(t, 400, "InvalidRequest")
+	w.with(t, rootOfHome, "DELETE", "/bucket//a", "", forceDeleteHeader, "true").want(t, 400, "InvalidRequest")
+	w.with(t, rootOfHome, "POST", "/bucket?delete", deletionOf("/a")).has(t, 200, "InvalidRequest")
+	w.as(t, w.user(t, "ann", allow(`"s3:GetObject"`, "*")), "DELETE", "/bucket//a", "").want(t, 403, "AccessDenied")
+	w.wantKeys(t, "/a", "a")
 	for range 2 {
-		w.with(t, rootOfHome, "POST", "/bucket?delete", deletionOf("/a")).has(t, 200, "<Deleted>")
+		w.with(t, rootOfHome, "DELETE", "/bucket//a", "", s3.VerbatimKeys, "true").want(t, 204, "")
 		w.wantKeys(t, "a")
 	}
 	w.as(t, rootOfHome, "PUT", "/bucket//a", "new").want(t, 200, "")
 	w.as(t, rootOfHome, "DELETE", "/bucket//a", "").want(t, 204, "")
 	w.wantKeys(t)
+
+	putBoth()
+	w.with(t, rootOfHome, "POST", "/bucket?delete", deletionOf("/a", "a")).has(t, 200, "<Deleted>")
+	w.wantKeys(t)
+
+	putBoth()
+	w.version(t, "Enabled")
+	w.as(t, rootOfHome, "DELETE", "/bucket//a?versionId=null", "").want(t, 400, "InvalidRequest")
+	marker := w.as(t, rootOfHome, "DELETE", "/bucket//a", "").want(t, 204, "").header.Get("X-Amz-Version-Id")
+	w.as(t, rootOfHome, "DELETE", "/bucket//a?versionId="+marker, "").want(t, 204, "")
+	w.wantKeys(t, "/a", "a")
 }
 
 func TestOwnClientsKeepLeadingSlashes(t *testing.T) {

@@ -31,6 +31,9 @@ func purgeFolder(c *call) error {
 			return s3.E(s3.InvalidRequest, "The header x-minio-force-delete cannot be combined with the condition "+strings.ToLower(name)+".")
 		}
 	}
+	if err := c.checkPurge(); err != nil {
+		return err
+	}
 	if err := c.purge(); err != nil {
 		return err
 	}

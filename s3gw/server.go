@@ -45,8 +45,7 @@
 //	               inquiry.go (the console's questions)
 //	other APIs     query.go (IAM and STS), minioadmin.go (mc admin), s3control.go
 //	MinIO's API    miniokeys.go (leading slashes), minioextensions.go (its headers and parameters),
-//	               miniobatch.go (tar archives), miniopurge.go (forced deletion), miniowatch.go (mc watch),
-//	               minioretries.go (repeated deletions of keys with a slash)
+//	               miniobatch.go (tar archives), miniopurge.go (forced deletion), miniowatch.go (mc watch)
 //	accounts       accounts.go (the administrator's requests), tenants.go (limits and usage)
 //	objects        read.go (GET and HEAD), write.go (PUT, copy and DELETE), attributes.go, multipart.go,
 //	               completeupload.go, tagging.go, objectlock.go, encryption.go, classes.go, sosapi.go,
@@ -346,8 +345,6 @@ type Server struct {
 	bulks    *semaphore.Weighted // of those that run
 	idSeed   uint64
 	idNext   atomic.Uint64
-
-	slashDeletions slashDeletions
 
 	// siteVerifier checks site secrets. It is nil without a directory.
 	siteVerifier *sigv4.Verifier

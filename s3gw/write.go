@@ -126,6 +126,9 @@ func deleteObject(c *call) error {
 	if err != nil {
 		return err
 	}
+	if err := c.checkDeletion(s3.DeleteKey{Key: string(c.key), VersionID: version}, nil); err != nil {
+		return err
+	}
 	d, err := c.remove(c.key, version, cond)
 	if err != nil && !(errors.Is(err, store.ErrNoSuchKey) && len(cond.IfMatch) == 0) {
 		return c.withKey(err)
@@ -199,7 +202,7 @@ func deleteObjects(c *call) error {
 		var d store.Deleted
 		k, err := &resolved[i], failures[i]
 		if err == nil {
-			d, err = c.deleteOne(k)
+			d, err = c.deleteOne(k, resolved)
 		}
 		results[i] = deleteResult{d, s3.Classify(err)}
 		c.auditObject(c.recorded(c.bucket), "s3:DeleteObject", k.Key, cmp.Or(k.VersionID, d.Version), results[i].failure)
@@ -245,7 +248,7 @@ func writeDeleted(w *s3.Writer, k *s3.DeleteKey, r *deleteResult, quiet bool) {
 
 // deleteOne deletes one key of a batch. A key that is not there is a success,
 // unless a condition asked for it.
-func (c *call) deleteOne(k *s3.DeleteKey) (store.Deleted, error) {
+func (c *call) deleteOne(k *s3.DeleteKey, batch []s3.DeleteKey) (store.Deleted, error) {
 	key, err := s3.ParseKey(k.Key)
 	if err != nil {
 		return store.Deleted{}, err
@@ -256,6 +259,9 @@ func (c *call) deleteOne(k *s3.DeleteKey) (store.Deleted, error) {
 		}
 	}
 	if err := c.demand(&right{action: actionOn("s3:DeleteObject", k.VersionID), bucket: c.bucket, key: key, version: k.VersionID}); err != nil {
+		return store.Deleted{}, err
+	}
+	if err := c.checkDeletion(*k, batch); err != nil {
 		return store.Deleted{}, err
 	}
 	cond := store.Conditions{Bypass: c.bypass(key)}
