@@ -13,6 +13,7 @@ import (
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
+	"ashlar/tools/internal/importer/importplan"
 	"ashlar/tools/internal/importer/minioiam"
 	"ashlar/tools/signed"
 )
@@ -46,6 +47,8 @@ type access struct {
 	reachesOthers atomic.Bool
 	// open says that the destination allowed what want allows before this run.
 	open bool
+	// accepted is the destination's policy under which the operator lets the run copy without the source's denials.
+	accepted []byte
 	// settled is when all gateways apply has.
 	settled time.Time
 	bucket  string
@@ -66,7 +69,7 @@ func (b *bucket) restrictAccess(ctx context.Context) (err error) {
 	if a.has, err = b.setting(ctx, b.to, "policy"); err != nil {
 		return err
 	}
-	a.unreadable = b.readPolicy(ctx)
+	a.unreadable = b.readPolicy(ctx, a, func(note string) { b.changed("policy", note) })
 	if fatal(a.unreadable) {
 		return a.unreadable
 	}
@@ -123,10 +126,44 @@ func (b *bucket) checkOwnAccess(ctx context.Context) error {
 		return fmt.Errorf("its policy cannot be read, so nothing was copied: %w", a.unreadable)
 	case a.owner == deleter && (a.unreadable != nil || a.lacksDenials()):
 		return errors.New("the imported policy was deleted at the destination, so nothing was copied: set a policy with the source's denials first")
+	case a.unreadable != nil && !bytes.Equal(a.has, a.accepted): // a side has changed since guardPolicy
+		return fmt.Errorf("its policy cannot be read, so nothing was copied: %w", a.unreadable)
 	case !a.lacksDenials():
 		return nil
 	}
 	return errors.New("the destination's policy lacks denials of the source's, so nothing was copied: add those denials to it first")
+}
+
+// guardPolicy stops a run that would copy under somebody else's policy without knowing the source's denials.
+// It only reads. What fails or forbids the copy anyway is left to checkOwnAccess.
+func (b *bucket) guardPolicy(ctx context.Context) error {
+	if b.absent || b.deleted || b.source.minio { // MinIO's denials apply to anonymous requests only
+		return nil
+	}
+	has, err := b.setting(ctx, b.to, "policy")
+	if fatal(err) {
+		return err
+	}
+	owner := b.ownerOf("policy", string(has))
+	if has == nil || owner.mayChange() || b.checkOthersPolicy(has) != nil || owner == administrator && isPublic(has, b.name) {
+		return nil
+	}
+	var source access
+	if source.unreadable = b.readPolicy(ctx, &source, func(string) {}); fatal(source.unreadable) {
+		return source.unreadable
+	}
+	if source.unreadable == nil || source.readableLater() {
+		return nil
+	}
+	cause := "read: let the source's key read it and the public access block"
+	if source.source != nil && s3client.StatusOf(source.unreadable) == 0 {
+		cause = fmt.Sprintf("translated (%v)", source.unreadable)
+	}
+	if b.plan.Stop(importplan.Guard{Bucket: b.name, Item: "policy", Subject: string(has) + wordsOf(source.source),
+		Reason: "the source's cannot be " + cause + ". Its denials would not protect the copies: check that the destination's policy is enough"}) {
+		b.access.accepted = has
+	}
+	return nil
 }
 
 // checkOthersPolicy fails if another source has brought a policy that allows something.
@@ -196,16 +233,16 @@ func (b *bucket) translate(doc []byte) (out []byte, notes []string, err error) {
 	return minioiam.BucketPolicy(doc, b.name, b.source.minio)
 }
 
-// readPolicy reads and translates the source's policy.
-func (b *bucket) readPolicy(ctx context.Context) error {
+// readPolicy reads the source's policy into a, and translates it. changed is told of each difference.
+func (b *bucket) readPolicy(ctx context.Context, a *access, changed func(note string)) error {
 	doc, err := b.setting(ctx, b.from, "policy")
 	if err != nil || doc == nil {
 		return err
 	}
-	b.access.source = doc
+	a.source = doc
 	doc, notes, err := b.translate(doc)
 	for _, note := range notes {
-		b.changed("policy", note)
+		changed(note)
 	}
 	if err != nil || doc == nil {
 		return err
@@ -219,12 +256,12 @@ func (b *bucket) readPolicy(ctx context.Context) error {
 		if err != nil {
 			return err
 		} else if block != nil && s3.ParsePublicAccessBlock(block).Restrict {
-			b.changed("policy", "only its denials were imported, because the source blocks public access")
+			changed("only its denials were imported, because the source blocks public access")
 			doc, parsed = denials(doc), nil
 		}
-		b.access.public = parsed
+		a.public = parsed
 	}
-	b.access.want = doc
+	a.want = doc
 	return nil
 }
 

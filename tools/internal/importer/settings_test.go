@@ -134,6 +134,40 @@ func TestDenialsHoldFromTheFirstWrite(t *testing.T) {
 	}
 }
 
+func TestCopyingWithoutTheSourcesDenialsNeedsConsent(t *testing.T) {
+	t.Parallel()
+	const exempting = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","NotPrincipal":{"AWS":"arn:aws:iam::111122223333:root"},` +
+		`"Action":"s3:GetObject","Resource":"arn:aws:s3:::data/*"}]}`
+	for _, c := range []struct {
+		status               int
+		body, cause, outcome string
+	}{
+		{403, "<Error><Code>AccessDenied</Code></Error>", "cannot be read", "failed data/policy"},
+		{200, exempting, "cannot be translated", "changed data/policy"},
+	} {
+		store, to := gateway(t, "aws"), gateway(t, "aws")
+		versionedBucket(store, "a")
+		versionedBucket(to)
+		to.publish(forAll("Deny", "s3:GetObject", "x/"))
+		var planned atomic.Bool
+		from := through(store, func(r *http.Response) error {
+			if asks(r, "policy") && planned.Swap(true) { // the first plan still finds no policy
+				respond(r, c.status, c.body)
+			}
+			return nil
+		})
+		wantRun(t, from, to, Options{}, "failed data/: its policy cannot be read, so nothing was copied")
+
+		consent := Options{Accept: wantStopped(t, from, to, Options{}, c.cause).same}
+		to.publish(forAll("Deny", "s3:GetObject", "y/"))
+		consent.Accept = wantStopped(t, from, to, consent, c.cause).same
+		to.wantObjects(map[string]string{"data/a": "404"})
+		if im := wantPredicted(t, from, to, consent, c.outcome); im.Copied.Load() != 1 {
+			t.Errorf("%d versions were copied with consent", im.Copied.Load())
+		}
+	}
+}
+
 func TestAPublicPolicyThatTheAccountBlocks(t *testing.T) {
 	from, to := pairOfGateways(t)
 	versionedBucket(from, "a", "pub/x")

@@ -49,7 +49,7 @@ func (b *bucket) planSettings(ctx context.Context) error {
 			b.plannedRemovals = append(b.plannedRemovals, name)
 		}
 	}
-	return nil
+	return b.guardPolicy(ctx)
 }
 
 // isGoneAtSource reports whether the destination has a setting from this source that the source no longer has.
