@@ -207,6 +207,25 @@ buckets:
   photos: {versioning: false, tags: {}, quota: {}, ack: quorum, compression: false, reads: none, policy: {}, block-public-access: false,
     cors: [], website: {}, lifecycle: [], logging: {}, notifications: [], replication: []}`
 
+func TestAnOmittedLimitOfAQuotaStays(t *testing.T) {
+	s := newSite(t)
+	s.apply(load(t, "buckets: {photos: {quota: {bytes: 10GB, objects: 1000}}}"))
+	for _, c := range [][2]string{
+		{"{bytes: 10GB}", ""},
+		{"{bytes: 20GB}", `{"bytes":"10GB","objects":1000} -> {"bytes":"20GB","objects":1000}`},
+		{"{objects: 5}", `{"bytes":"20GB","objects":1000} -> {"bytes":"20GB","objects":5}`},
+		{"{bytes: 0}", `{"bytes":"20GB","objects":5} -> {"objects":5}`},
+		{"{bytes: 0}", ""},
+		{"{}", `{"objects":5} -> none`},
+		{"{bytes: 0, objects: 0}", ""},
+	} {
+		got := s.apply(load(t, "buckets: {photos: {quota: "+c[0]+"}}"))
+		if strings.TrimPrefix(got, "~ bucket photos: quota ") != c[1] {
+			t.Errorf("%s: %s, want %s", c[0], got, c[1])
+		}
+	}
+}
+
 func TestChangesOnlyWhatIsDeclared(t *testing.T) {
 	s := newSite(t)
 	s.apply(load(t, everything(t)))

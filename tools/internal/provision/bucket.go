@@ -75,7 +75,7 @@ func (b *bucket) check(name string, from sources) error {
 		return b.at("versioning", errors.New("object lock and replication need versioning"))
 	case b.Encryption != nil && *b.Encryption == encryption{}:
 		return b.at("encryption", errors.New("encryption: name an algorithm, such as AES256"))
-	case value(b.Quota).Objects < 0:
+	case value(value(b.Quota).Objects) < 0:
 		return b.at("quota", errors.New("quota: objects must not be negative"))
 	case b.Class != nil && *b.Class == "":
 		return b.at("class", errors.New("class is empty: name a storage class, such as STANDARD"))
@@ -199,6 +199,9 @@ func (p *bucketPlan) setting(ctx context.Context, s *setting) error {
 	if e := value(want.Encryption); has.Encryption != nil && e.Algorithm == "" {
 		e.Algorithm, e.Key = has.Encryption.Algorithm, has.Encryption.Key
 		want.Encryption = &e
+	}
+	if s.key == "quota" {
+		want.Quota = want.Quota.over(value(has.Quota))
 	}
 	if s.key == "block-public-access" && want.keys[s.key] == 0 && exists { // public-read only lifts blocks
 		want.PublicBlock = slices.DeleteFunc(append(publicBlock{}, has.PublicBlock...), func(name string) bool { return !slices.Contains(p.want.PublicBlock, name) })

@@ -52,7 +52,7 @@ var settings = []*setting{
 	{key: "reads", subresource: "x-ashlar-reads", decode: decodeReads},
 	{key: "quota", question: operate.BucketQuota, decode: decodeQuota,
 		arguments: func(name string, b *bucket) []string {
-			return operate.QuotaArgs(name, new(uint64(b.Quota.Bytes)), new(uint64(b.Quota.Objects)))
+			return operate.QuotaArgs(name, new(uint64(value(b.Quota.Bytes))), new(uint64(value(b.Quota.Objects))))
 		}},
 	{key: "class", question: operate.BucketClass, decode: decodeClass, byDefault: topology.Standard,
 		arguments: func(name string, b *bucket) []string { return []string{name, *b.Class} }},
@@ -228,13 +228,21 @@ func decodeReads(b *bucket, doc []byte) error {
 }
 
 type quota struct {
-	Bytes   size  `key:"bytes"`
-	Objects int64 `key:"objects"`
+	Bytes   *size  `key:"bytes"`
+	Objects *int64 `key:"objects"`
+}
+
+// over returns the quota that results from applying q. An omitted limit stays, but an empty table removes both.
+func (q quota) over(present quota) *quota {
+	if q == (quota{}) {
+		return &q
+	}
+	return &quota{unlessZero(value(cmp.Or(q.Bytes, present.Bytes))), unlessZero(value(cmp.Or(q.Objects, present.Objects)))}
 }
 
 func decodeQuota(b *bucket, doc []byte) error {
 	q, err := fromJSON[operate.Filled](doc)
-	b.Quota = &quota{size(q.QuotaBytes), int64(q.QuotaObjects)}
+	b.Quota = &quota{unlessZero(size(q.QuotaBytes)), unlessZero(int64(q.QuotaObjects))}
 	return err
 }
 
