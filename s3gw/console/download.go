@@ -49,7 +49,6 @@ func saveAs(h http.Header, name string) {
 	h.Set("Content-Type", "application/octet-stream")
 	h.Set("Content-Disposition", "attachment; filename*=UTF-8''"+string(s3.AppendEscaped(nil, withoutInvisible(name), false)))
 	h.Set("Content-Security-Policy", contentPolicy+"; sandbox")
-	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 }
 
 func (a *attachment) Write(p []byte) (int, error) {

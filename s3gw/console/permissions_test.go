@@ -109,7 +109,7 @@ func TestPoliciesSeeTheBrowser(t *testing.T) {
 	ann := s.user("ann", `{"Effect":"Allow","Action":"s3:*","Resource":"*","Condition":{"IpAddress":{"aws:SourceIp":"198.51.100.7"},"Bool":{"aws:SecureTransport":"true"}}}`)
 	ann.header.Set("X-Forwarded-For", "198.51.100.7")
 	ann.get("/download" + object("k")).want(403)
-	ann.header.Set("Cookie", "__Host-"+ann.header.Get("Cookie"))
+	ann.header.Set("Cookie", "__Host-Http-"+ann.header.Get("Cookie"))
 	ann.get("https://console.test/download" + object("k")).want(200)
 	ann.header.Set("X-Amz-Copy-Source", "/docs/missing") // the browser's other headers do not get through
 	ann.header.Set("X-Forwarded-Proto", "https")

@@ -13,7 +13,7 @@ func TestBehindProxy(t *testing.T) {
 	f.BehindProxy = true
 	f.Proxies, _ = peer.ParseProxies([]string{"192.0.2.1"})
 	for _, c := range []struct{ from, forwarded, want string }{
-		{"192.0.2.1:1", "for=198.51.100.1;proto=https", "Set-Cookie: __Host-" + cookieName},
+		{"192.0.2.1:1", "for=198.51.100.1;proto=https", "Set-Cookie: __Host-Http-" + cookieName},
 		{"127.0.0.1:1", "", "Set-Cookie: " + cookieName},
 		{"192.0.2.1:1", "for=127.0.0.1;proto=http", "X-Forwarded-Proto"},
 		{"192.0.2.1:1", "", "X-Forwarded-Proto"},

@@ -42,7 +42,7 @@ func TestOnlyTheHostCookieCountsUnderTLS(t *testing.T) {
 	f := start(t)
 	const base = "https://console.example"
 	own := f.ask(base+signInPath, keyForm("ROOT", secret)).Cookies()[0]
-	if own.Name != "__Host-ashlar-console" || own.Path != "/" {
+	if own.Name != "__Host-Http-ashlar-console" || own.Path != "/" {
 		t.Fatal(own)
 	}
 	planted := f.signIn("ROOT")

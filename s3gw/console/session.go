@@ -104,7 +104,7 @@ func (s *sessions) end(cookie string) {
 // errSignIn says that there is no session, or that its key is no longer valid.
 var errSignIn = errors.New("sign in first")
 
-// A stored page on another port of this host name can add a cookie for a longer path, which
+// Without TLS, a stored page on another port of this host name can add a cookie for a longer path, which
 // browsers send first. The visitor would then upload as that page's author.
 var errSecondCookie = errors.New("the browser sent two session cookies, so another page of this host name has set one: delete the site's cookies and sign in again")
 
@@ -256,11 +256,11 @@ func cookie(value string, client peer.Client, seconds int) *http.Cookie {
 	return &http.Cookie{Name: cookieNameFor(client), Value: value, Path: "/", MaxAge: seconds, HttpOnly: true, Secure: client.Secure, SameSite: http.SameSiteStrictMode}
 }
 
-// cookieNameFor uses the prefix that keeps other hosts of the domain from setting the cookie.
-// Browsers accept it only with TLS.
+// cookieNameFor uses the prefix that keeps other hosts of the domain from setting the cookie, and also scripts,
+// such as those of a stored page on S3's port of this host name. Browsers accept it only with TLS.
 func cookieNameFor(client peer.Client) string {
 	if client.Secure {
-		return "__Host-" + cookieName
+		return "__Host-Http-" + cookieName
 	}
 	return cookieName
 }
