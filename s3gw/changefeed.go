@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"ashlar/placement/topology"
 	"ashlar/s3gw/changes"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
@@ -96,6 +97,7 @@ func getChanges(c *call) error {
 	if err != nil {
 		return s3.E(s3.InvalidArgument, err.Error())
 	}
+	req.BarePositions = !c.s.supports(topology.Level7)
 	feed, err := c.feedOf(changes.Reader, s3.E(s3.NoSuchConfiguration,
 		"The changes of this bucket are not recorded. Start that with `ashlar changes "+string(c.bucket)+" --start` or POST ?"+changes.Subresource+"=start."))
 	if err != nil {

@@ -4,14 +4,22 @@ import (
 	"encoding/json"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"ashlar/placement/topology"
 	"ashlar/s3gw/changes"
+	"ashlar/s3gw/store"
 )
 
 func TestChangesOverHTTP(t *testing.T) {
-	s := &replicaSite{t: t, gateway: startReal(t, "bucket", func(o *Options) { o.Credentials = cast(t) })}
+	var level atomic.Uint32
+	level.Store(uint32(topology.Level7))
+	s := &replicaSite{t: t, gateway: startReal(t, "bucket", func(o *Options) {
+		o.Credentials = cast(t)
+		o.Maps = func() *topology.Map { return &topology.Map{Level: topology.Level(level.Load())} }
+	})}
 	const route = "/bucket?" + changes.Subresource
 	read := func(query, want string) (position string) {
 		t.Helper()
@@ -41,7 +49,17 @@ func TestChangesOverHTTP(t *testing.T) {
 	last := read("from="+first, all)
 	read("from="+last, "end")
 	read("from=now", "end")
-	read("prefix=b&from="+first, "change DeleteObject before, end")
+	narrow := read("prefix=b&from="+first, "change DeleteObject before, end")
+	read("prefix=b&from="+narrow, "end")
+	read("from="+narrow, "prefix, object a, snapshot-end, end")
+	read("prefix=a&from="+narrow, "prefix, object a, snapshot-end, end")
+	read("prefix=b&from="+read("prefix=be&from="+narrow, "end"), "prefix, snapshot-end, end")
+	read(since+"&from="+narrow, all)
+	level.Store(uint32(topology.Level6))
+	if _, err := store.ParsePosition(read("prefix=b&from="+narrow, "end")); err != nil {
+		t.Error("a gateway of version 6 would reject the position:", err)
+	}
+	level.Store(uint32(topology.Level7))
 	read(since+"&actor=root&gateway=gw1", all)
 	read(since+"&actor=oot", "end")
 	read(since+"&gateway=gw2", "end")
@@ -66,7 +84,7 @@ func TestChangesOverHTTP(t *testing.T) {
 	s.must("POST", route+"=stop", "")
 	s.must("POST", route+"=start", "")
 	read("from="+last, "unknown, object a, snapshot-end, end")
-	for _, query := range []string{"from=p1", "since=yesterday", "follow=maybe", "prefix=%00", "follow&until=2030-01-01T00:00:00Z"} {
+	for _, query := range []string{"from=p1", "from=" + last + ".", "from=" + narrow + "A", "since=yesterday", "follow=maybe", "prefix=%00", "follow&until=2030-01-01T00:00:00Z"} {
 		s.call("GET", route+"&"+query, "").want(t, 400, "InvalidArgument")
 	}
 	for _, query := range []string{"", "=start&keep=1s", "=start&keep=999999d", "=start&keep-changes=0"} {

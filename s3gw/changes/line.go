@@ -121,9 +121,9 @@ func VersionOf(o *store.Object) *Version {
 	}
 }
 
-func lineOf(c *store.Change, p store.Position) *Line {
+func lineOf(c *store.Change, position string) *Line {
 	l := &Line{
-		Type: Change, Position: p.String(), Key: c.Key, Time: c.At, Operation: c.Origin.Operation,
+		Type: Change, Position: position, Key: c.Key, Time: c.At, Operation: c.Origin.Operation,
 		Actor: c.Origin.Actor, Gateway: c.Origin.Host, Source: c.Origin.Source, Request: c.Origin.Request,
 	}
 	for _, e := range c.Edits {

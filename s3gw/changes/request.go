@@ -36,6 +36,9 @@ type Request struct {
 	// With any of these the reader wants a history: changes only, and never a snapshot.
 	Since, Until   time.Time
 	Actor, Gateway string
+	// BarePositions leaves the prefix out of positions, because a gateway of version 6 would reject them.
+	// It is no part of the query.
+	BarePositions bool
 }
 
 // History reports whether the request is for a history.
@@ -100,7 +103,7 @@ func (r *Request) Check() error {
 	case r.From == "" || r.From == Now:
 		return nil
 	}
-	_, err := store.ParsePosition(r.From)
+	_, _, err := parsePosition(r.From)
 	return err
 }
 

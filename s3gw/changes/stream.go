@@ -42,13 +42,20 @@ type stream struct {
 	goal store.Position // nil while it follows
 	told time.Time      // when the last Position line was sent
 	gap  bool           // a Gap line was sent
+	// scope is that of the positions that are sent.
+	scope scope
 }
+
+func (s *stream) position() string { return formatPosition(s.at, s.scope) }
 
 // Stream writes what a request asks for, up to the changes that were acknowledged before the
 // call and an End line. One that follows ends without such a line after five minutes.
 // Errors: store.ErrNoFeed, and those of out.
 func Stream(ctx context.Context, feed *store.Feed, req Request, out Output) error {
 	s := &stream{feed: feed, req: req, out: out}
+	if !req.BarePositions {
+		s.scope = scopeOf(req.Prefix)
+	}
 	err := s.following(ctx, func() (err error) {
 		if s.goal, err = s.feed.Position(ctx); err != nil {
 			return err
@@ -73,7 +80,7 @@ func Stream(ctx context.Context, feed *store.Feed, req Request, out Output) erro
 			return err
 		}
 		if !req.Follow {
-			return out.Line(&Line{Type: End, Position: s.at.String()})
+			return out.Line(&Line{Type: End, Position: s.position()})
 		}
 		if err := s.flush(); err != nil {
 			return err
@@ -110,13 +117,19 @@ func (s *stream) begin(ctx context.Context, head store.Position) (err error) {
 		return nil
 	}
 	if s.req.From != "" {
-		if s.at, err = store.ParsePosition(s.req.From); err != nil {
+		var seen scope
+		if s.at, seen, err = parsePosition(s.req.From); err != nil {
 			return err
 		}
-		if s.at = s.feed.Extend(s.at); slices.EqualFunc(s.at, head, func(a, h store.Cursor) bool { return a.Epoch == h.Epoch && a.Seq <= h.Seq }) {
+		s.at = s.feed.Extend(s.at)
+		switch {
+		case !seen.covers(s.req.Prefix):
+			reason = "prefix"
+		case slices.EqualFunc(s.at, head, func(a, h store.Cursor) bool { return a.Epoch == h.Epoch && a.Seq <= h.Seq }):
 			return nil
+		default:
+			reason = "unknown"
 		}
-		reason = "unknown"
 	}
 	if !s.req.History() {
 		return s.snapshot(ctx, reason)
@@ -161,7 +174,7 @@ func (s *stream) snapshot(ctx context.Context, reason string) error {
 		}
 	}
 	s.told = time.Now()
-	return s.out.Line(&Line{Type: SnapshotEnd, Position: s.at.String()})
+	return s.out.Line(&Line{Type: SnapshotEnd, Position: s.position()})
 }
 
 func (s *stream) objects(ctx context.Context, snapshot *store.Snapshot) error {
@@ -215,7 +228,7 @@ func (s *stream) changes(ctx context.Context, goal store.Position) (moved bool, 
 		c := &queues[next][0]
 		s.at[next], queues[next] = c.Cursor, queues[next][1:]
 		if len(c.Edits) > 0 && s.req.wants(c) {
-			if err := s.out.Line(lineOf(c, s.at)); err != nil {
+			if err := s.out.Line(lineOf(c, s.position())); err != nil {
 				return moved, err
 			}
 		}
@@ -247,7 +260,7 @@ func (s *stream) read(ctx context.Context, slot int) ([]store.Change, error) {
 func (s *stream) flush() error {
 	if time.Since(s.told) >= beat {
 		s.told = time.Now()
-		if err := s.out.Line(&Line{Type: Position, Position: s.at.String()}); err != nil {
+		if err := s.out.Line(&Line{Type: Position, Position: s.position()}); err != nil {
 			return err
 		}
 	}
