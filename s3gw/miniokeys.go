@@ -147,7 +147,8 @@ func (c *call) checkDeletion(k s3.DeleteKey, batch []s3.DeleteKey) error {
 	if !c.isRespelled(s3.Key(k.Key)) {
 		return nil
 	}
-	if k.Key = string(keyAtMinIO(s3.Key(k.Key))); slices.Contains(batch, k) {
+	k.Key = string(keyAtMinIO(s3.Key(k.Key)))
+	if slices.Contains(batch, k) {
 		return nil
 	}
 	if k.VersionID == "" {

@@ -98,7 +98,8 @@ func TestAStoredPageGainsNothingInABrowser(t *testing.T) {
 	}
 	cmd := exec.CommandContext(limited, chromium, args...)
 	cmd.WaitDelay = 10 * time.Second
-	if out, err := cmd.CombinedOutput(); ctx.Err() == nil {
+	out, err := cmd.CombinedOutput()
+	if ctx.Err() == nil {
 		t.Fatalf("the page did not finish: %v\n%s", err, out)
 	}
 	s.api("HEAD", "/forged", "").want(404)
