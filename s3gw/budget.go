@@ -75,12 +75,14 @@ func (c *call) pageLength(parameter string, most int) int64 {
 	return int64(min(n, most))
 }
 
+const unverified = "unverified"
+
 // owner returns whose share the request uses. Requests without a known sender are two accounts, whose
 // users are their addresses: anonymous ones, and those whose signature is in a body that is still to be read.
 func (c *call) owner() fairshare.Client {
 	switch {
 	case c.who == nil:
-		return fairshare.Client{Account: "unverified", User: c.client.IP()}
+		return fairshare.Client{Account: unverified, User: c.client.IP()}
 	case c.who.Kind == iam.Anonymous:
 		return fairshare.Client{Account: anonymousUser, User: c.client.IP()}
 	}
@@ -118,6 +120,22 @@ func (c *call) reserveMore(bytes int64) error {
 
 func (c *call) memoryUsedUp() error {
 	return slowDown(time.Second, fmt.Sprintf("Your share of this gateway's %d MiB of memory for requests is used up. Send fewer requests at once.", c.s.memory.Size()/ashlar.MiB))
+}
+
+// overloadLasts is for how long a gateway rejects requests before a person is told. A burst ends sooner.
+const overloadLasts = 2 * time.Minute
+
+// overload describes a lasting lack of memory for requests, or is empty.
+func (s *Server) overload() string {
+	o, found := s.memory.Overload()
+	if !found || o.Last.Sub(o.First) < overloadLasts {
+		return ""
+	}
+	heaviest := o.Heaviest.User
+	if account := o.Heaviest.Account; account == anonymousUser || account == unverified {
+		heaviest = "an " + account + " client at " + heaviest
+	}
+	return fmt.Sprintf("since %s UTC, and the heaviest client is %s", o.First.UTC().Format(time.DateTime), heaviest)
 }
 
 func slowDown(retry time.Duration, why string) error {

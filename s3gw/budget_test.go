@@ -2,11 +2,13 @@ package s3gw
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ashlar"
@@ -119,4 +121,35 @@ func TestBulkWriteIsServedWhileABodyIsPaced(t *testing.T) {
 	g.do(t, testCall{method: "PUT", target: "/bucket/first", body: strings.Repeat("x", 6000)}).want(t, 200, "")
 	g.do(t, testCall{method: "POST", target: "/bucket?" + bulk.Subresource, body: oneInBulk}).want(t, 200, "")
 	g.do(t, testCall{method: "HEAD", target: "/bucket/key"}).want(t, 200, "")
+}
+
+func TestLastingOverloadNamesTheHeaviestClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &Server{memory: fairshare.New(100, 10, time.Second)}
+		take := func(account, user string, amount int64) error {
+			_, err := s.memory.Take(t.Context(), fairshare.Client{Account: account, User: user}, amount)
+			return err
+		}
+		if err := errors.Join(take("lab", "arn:light", 40), take(anonymousUser, "192.0.2.7", 50)); err != nil {
+			t.Fatal(err)
+		}
+		rejectFor := func(d time.Duration) string {
+			for began := time.Now(); time.Since(began) < d; time.Sleep(20 * time.Second) {
+				if take("lab", "arn:light", 20) == nil {
+					t.Fatal("it fits")
+				}
+			}
+			return s.overload()
+		}
+		if got := rejectFor(time.Minute); got != "" {
+			t.Errorf("after a burst: %s", got)
+		}
+		if got, want := rejectFor(2*time.Minute), "since 2000-01-01 00:00:01 UTC, and the heaviest client is an anonymous client at 192.0.2.7"; got != want {
+			t.Errorf("%q, want %q", got, want)
+		}
+		time.Sleep(time.Minute)
+		if got := s.overload() + rejectFor(time.Minute); got != "" {
+			t.Errorf("after a calm minute and another burst: %s", got)
+		}
+	})
 }

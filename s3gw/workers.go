@@ -78,10 +78,10 @@ func (s *Server) failingJob(backend *store.Store) string {
 	return name + ": " + cause
 }
 
-// queueReport says which targets do not keep up.
+// queueReport says which targets do not keep up, and whether the gateway itself does.
 func (s *Server) queueReport(backend *store.Store) (r health.QueueReport) {
 	r.EventsFull, r.EventsBehind = backend.Events().Problems()
-	r.ReplicationBehind = s.replicator.Behind(time.Now())
+	r.ReplicationBehind, r.Overload = s.replicator.Behind(time.Now()), s.overload()
 	return r
 }
 

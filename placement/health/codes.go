@@ -93,6 +93,8 @@ const (
 	EventsBehind      = "EVENTS_BEHIND"
 	ReplicationBehind = "REPLICATION_BEHIND"
 
+	Overloaded = "OVERLOADED"
+
 	AlertFailed = "ALERT_FAILED"
 
 	DiskOverwritten = "DISK_OVERWRITTEN"
@@ -155,6 +157,7 @@ func Names() []string {
 		SiteConflicts,
 		ReplicationBehind,
 		EventsBehind,
+		Overloaded,
 		LinkDown,
 		HostSlow,
 		ClockSkew,

@@ -6,15 +6,22 @@ import "cmp"
 // describes one target or destination with that problem, or is empty.
 type QueueReport struct {
 	EventsFull, EventsBehind, ReplicationBehind string
+	// Overload is about the gateway's own queue of requests: since when it rejects them, and for whom.
+	Overload string
 }
 
-// queues raises what any gateway reports. All see the same queues, so one line for each code is enough.
+// queues raises what any gateway reports. All see the same targets, so one line for each of their codes is enough.
 func (r *raiser) queues() {
 	const repairTarget = "repair the target, or remove the notification rules that name it, which discards their events; see ashlar notify status"
 	var all QueueReport
 	for _, s := range gatewaysOf(r.f.Services) {
 		q := s.Gateway.Queues
-		all = QueueReport{cmp.Or(all.EventsFull, q.EventsFull), cmp.Or(all.EventsBehind, q.EventsBehind), cmp.Or(all.ReplicationBehind, q.ReplicationBehind)}
+		all.EventsFull, all.EventsBehind = cmp.Or(all.EventsFull, q.EventsFull), cmp.Or(all.EventsBehind, q.EventsBehind)
+		all.ReplicationBehind = cmp.Or(all.ReplicationBehind, q.ReplicationBehind)
+		if q.Overload != "" {
+			r.add(Overloaded, s.String(), "slow that client down, or give the gateway more memory, or add a gateway",
+				"Gateway %s has had too little memory for all requests %s.", s.Name, oneLine(q.Overload))
+		}
 	}
 	if all.EventsFull != "" {
 		r.add(EventQueueFull, "", repairTarget, "An event queue is full, so the changes that fill it get 503: %s.", oneLine(all.EventsFull))

@@ -1122,6 +1122,7 @@ type GatewayReport struct {
 	EventQueueFull     string                 `protobuf:"bytes,26,opt,name=event_queue_full,json=eventQueueFull,proto3" json:"event_queue_full,omitempty"`
 	EventsBehind       string                 `protobuf:"bytes,27,opt,name=events_behind,json=eventsBehind,proto3" json:"events_behind,omitempty"`
 	ReplicationBehind  string                 `protobuf:"bytes,28,opt,name=replication_behind,json=replicationBehind,proto3" json:"replication_behind,omitempty"`
+	Overload           string                 `protobuf:"bytes,29,opt,name=overload,proto3" json:"overload,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1313,6 +1314,13 @@ func (x *GatewayReport) GetEventsBehind() string {
 func (x *GatewayReport) GetReplicationBehind() string {
 	if x != nil {
 		return x.ReplicationBehind
+	}
+	return ""
+}
+
+func (x *GatewayReport) GetOverload() string {
+	if x != nil {
+		return x.Overload
 	}
 	return ""
 }
@@ -8079,7 +8087,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x0fwaits_for_space\x18\x12 \x01(\bR\rwaitsForSpace\x12#\n" +
 	"\runknown_epoch\x18\x13 \x01(\x04R\funknownEpoch\x12\x16\n" +
 	"\x06kernel\x18\x1e \x01(\tR\x06kernel\x12!\n" +
-	"\fstate_drives\x18\x1f \x01(\tR\vstateDrives\"\xed\x06\n" +
+	"\fstate_drives\x18\x1f \x01(\tR\vstateDrives\"\x89\a\n" +
 	"\rGatewayReport\x12\x18\n" +
 	"\akeyring\x18\x01 \x01(\tR\akeyring\x12\x19\n" +
 	"\broot_key\x18\x02 \x01(\tR\arootKey\x12\x1b\n" +
@@ -8106,7 +8114,8 @@ const file_placement_proto_rawDesc = "" +
 	"\x11disk_keys_problem\x18\x19 \x01(\tR\x0fdiskKeysProblem\x12(\n" +
 	"\x10event_queue_full\x18\x1a \x01(\tR\x0eeventQueueFull\x12#\n" +
 	"\revents_behind\x18\x1b \x01(\tR\feventsBehind\x12-\n" +
-	"\x12replication_behind\x18\x1c \x01(\tR\x11replicationBehind\"X\n" +
+	"\x12replication_behind\x18\x1c \x01(\tR\x11replicationBehind\x12\x1a\n" +
+	"\boverload\x18\x1d \x01(\tR\boverload\"X\n" +
 	"\x04Term\x12&\n" +
 	"\x0ffrom_unix_nanos\x18\x01 \x01(\x03R\rfromUnixNanos\x12(\n" +
 	"\x10until_unix_nanos\x18\x02 \x01(\x03R\x0euntilUnixNanos\"\xcf\x04\n" +

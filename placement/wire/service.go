@@ -53,14 +53,15 @@ func fromGateway(g health.GatewayReport) *GatewayReport {
 		SiteBehind: valid(g.Site.Behind), SiteConflicts: g.Site.Conflicts, SiteStandby: g.Site.Standby,
 		SiteNoPrimary: valid(g.Site.NoPrimary), SiteNotReady: valid(g.Site.NotReady), SiteNotJoined: g.Site.NotJoined,
 		SealsDiskKeys: g.SealsDiskKeys, DiskKeysProblem: valid(g.DiskKeysProblem),
-		EventQueueFull: valid(g.Queues.EventsFull), EventsBehind: valid(g.Queues.EventsBehind), ReplicationBehind: valid(g.Queues.ReplicationBehind)}
+		EventQueueFull: valid(g.Queues.EventsFull), EventsBehind: valid(g.Queues.EventsBehind), ReplicationBehind: valid(g.Queues.ReplicationBehind),
+		Overload: valid(g.Queues.Overload)}
 }
 
 func toGateway(w *GatewayReport) health.GatewayReport {
 	return health.GatewayReport{Keyring: w.GetKeyring(), RootKey: w.GetRootKey(), KeyNames: w.GetKeyNames(), Problem: w.GetProblem(), Waiting: w.GetWaiting(), HTTPS: toTerm(w.GetHttps()),
 		StalledPartition: w.GetStalledPartition(), FailingJob: w.GetFailingJob(), KeyringMismatch: w.GetKeyringMismatch(), Provisioning: w.GetProvisioning(),
 		SealsDiskKeys: w.GetSealsDiskKeys(), DiskKeysProblem: w.GetDiskKeysProblem(),
-		Queues:       health.QueueReport{EventsFull: w.GetEventQueueFull(), EventsBehind: w.GetEventsBehind(), ReplicationBehind: w.GetReplicationBehind()},
+		Queues:       health.QueueReport{EventsFull: w.GetEventQueueFull(), EventsBehind: w.GetEventsBehind(), ReplicationBehind: w.GetReplicationBehind(), Overload: w.GetOverload()},
 		MissingShard: health.BucketShard{Bucket: w.GetMissingShardBucket(), Shard: ashlar.ShardID(w.GetMissingShard())},
 		Site: health.SiteReport{Behind: w.GetSiteBehind(), Conflicts: w.GetSiteConflicts(), Standby: w.GetSiteStandby(),
 			NoPrimary: w.GetSiteNoPrimary(), NotReady: w.GetSiteNotReady(), NotJoined: w.GetSiteNotJoined()}}

@@ -161,6 +161,16 @@ groups:
             `ashlar trace --errors` shows failing requests, and `journalctl -p warning -u ashlar-gateway` the gateways'
             logs. The alert does not count 503 SlowDown, which an overloaded gateway or a full cluster returns.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlars3errors
+      - alert: AshlarOverloaded
+        expr: max without (instance) (ashlar_health{code="OVERLOADED",severity!=""}) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.subject }} keeps rejecting requests'
+          description: Clients send more requests at once than the gateway's memory holds. The heaviest get 503 SlowDown.
+          remedy: >-
+            `ashlar status` names the heaviest client. See docs/reference/resources.md#memory-for-requests.
+          runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlaroverloaded
       - alert: AshlarNearFull
         expr: max without (instance) (ashlar_health{code=~"NEARFULL|DISK_FULL|STATE_DIR_NEARFULL",severity!=""}) > 0
         for: 30m

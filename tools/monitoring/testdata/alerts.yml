@@ -505,6 +505,19 @@ tests:
         exp_samples:
           - labels: '{alertname="AshlarTargetBehind",severity="ticket"}'
             value: 1
+  - name: a gateway is overloaded
+    interval: 1m
+    input_series:
+      - series: 'ashlar_verdict{instance="p1",job="ashlar",verdict="HEALTHY"}'
+        values: '1x30'
+      - series: 'ashlar_health{instance="p1",job="ashlar",code="OVERLOADED",severity="warning",subject="gateway g1"}'
+        values: '1x30'
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - labels: '{alertname="AshlarOverloaded",severity="ticket"}'
+            value: 1
   - name: the journal is behind
     interval: 1m
     input_series:

@@ -30,6 +30,7 @@ type Budget struct {
 	free     usage
 	accounts map[string]*account // with users
 	waiting  []*user             // those with a queue
+	overload Overload
 }
 
 // usage is an amount of the budget, and a number of places in its queue.
@@ -99,6 +100,9 @@ func (b *Budget) Take(ctx context.Context, c Client, amount int64) (*Hold, error
 		err = ctx.Err()
 	case <-time.After(b.patience):
 		err = ErrBusy
+		b.mu.Lock()
+		b.reject()
+		b.mu.Unlock()
 	}
 	h.Release()
 	return nil, err
@@ -123,6 +127,7 @@ func (h *Hold) enter(c Client) (waits bool, err error) {
 	b.charge(u, 0, 1)
 	b.grant()
 	if !hasPlace && b.dequeue(h) {
+		b.reject()
 		b.leave(u)
 		return false, ErrBusy
 	}

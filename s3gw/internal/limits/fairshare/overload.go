@@ -1,0 +1,44 @@
+package fairshare
+
+import "time"
+
+// calm is how long a budget must reject nothing to end an overload.
+const calm = time.Minute
+
+// Overload is a time in which a budget has kept rejecting requests.
+type Overload struct {
+	// First and Last are when the first and the latest request were rejected.
+	First, Last time.Time
+	// Heaviest is the client that held the most at one of the latest rejections, counting its account first.
+	Heaviest Client
+	// named is when Heaviest was found.
+	named time.Time
+}
+
+// Overload returns the present overload, if there is one.
+func (b *Budget) Overload() (Overload, bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.overload, time.Since(b.overload.Last) < calm
+}
+
+// reject notes a rejection. It looks for the heaviest client only once a second, because a flood has many.
+func (b *Budget) reject() {
+	now, o := time.Now(), &b.overload
+	if now.Sub(o.Last) >= calm {
+		o.First = now
+	}
+	o.Last = now
+	if now.Sub(o.named) < time.Second {
+		return
+	}
+	o.named = now
+	most := int64(-1)
+	for _, a := range b.accounts {
+		for _, u := range a.users {
+			if weight := u.weight().amount; weight > most {
+				o.Heaviest, most = u.client, weight
+			}
+		}
+	}
+}
