@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/segment/format"
 )
 
 // loanShare bounds the loan to a quarter of a segment. That is half of what the journal has in a writer's reserve.
@@ -26,13 +27,14 @@ type loan struct {
 // storePiece stores a record, on loan if the log is full and the record may borrow.
 func (l *Log) storePiece(ctx context.Context, rec *Record, bytes int64) error {
 	err := l.store(ctx, "append", rec, rec.Key, bytes, urgent(rec))
+	padded := format.AlignUp(bytes+format.BatchBytes, int64(l.block)) // it may be alone in its batch
 	switch {
 	case rec.Stripe.IsJournal():
 	case err == nil && l.loan.bytes.Load() > 0 && l.freeSegments() >= l.reserve():
 		l.loan.bytes.Store(0)
-	case ashlar.Is(err, ashlar.Full) && ashlar.IOClassOf(ctx) == ashlar.IOUrgentRepair && l.borrow(rec, bytes):
+	case ashlar.Is(err, ashlar.Full) && ashlar.IOClassOf(ctx) == ashlar.IOUrgentRepair && l.borrow(rec, padded):
 		if err = l.store(ctx, "append", rec, rec.Key, bytes, true); ashlar.Is(err, ashlar.Full) {
-			l.loan.bytes.Add(-bytes)
+			l.loan.bytes.Add(-padded)
 		}
 	}
 	return err

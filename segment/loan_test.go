@@ -61,6 +61,15 @@ func TestAFullLogLendsSpaceToUrgentRepairs(t *testing.T) {
 	}
 }
 
+func TestALoanCountsThePaddingOfSmallPieces(t *testing.T) {
+	const block = 4096
+	m := newTight(t, 1, 1, 2, block)
+	m.appendUntilFull(ashlar.IOClient, time.Now())
+	if lent := int64(len(m.appendUntilFull(ashlar.IOUrgentRepair, time.Now()))) * block; lent == 0 || lent > m.log.segBytes/loanShare {
+		t.Errorf("a full log with segments of %d bytes lends %d", m.log.segBytes, lent)
+	}
+}
+
 // Each start lends anew here, which takes acknowledged writes to a disk that is known to be full.
 func TestLoansLeaveSpaceForDeletes(t *testing.T) {
 	m := newTight(t, 1, 2, 2, 512)
