@@ -206,6 +206,7 @@ func (h *Hold) Grow(amount int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.fits(h.user, amount) {
+		b.reject()
 		return false
 	}
 	h.amount += amount

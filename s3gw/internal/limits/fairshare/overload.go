@@ -22,14 +22,14 @@ func (b *Budget) Overload() (Overload, bool) {
 	return b.overload, time.Since(b.overload.Last) < calm
 }
 
-// reject notes a rejection. It looks for the heaviest client only once a second, because a flood has many.
+// reject notes a rejection. It names the heaviest client only once a minute, so that the report rarely changes.
 func (b *Budget) reject() {
 	now, o := time.Now(), &b.overload
 	if now.Sub(o.Last) >= calm {
 		o.First = now
 	}
 	o.Last = now
-	if now.Sub(o.named) < time.Second {
+	if now.Sub(o.named) < calm {
 		return
 	}
 	o.named = now
