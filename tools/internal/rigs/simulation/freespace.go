@@ -140,7 +140,8 @@ func (w *world) freeSpace(m *topology.Map, table uint8, arriving []bounds) freeS
 		}
 	}
 	f.userBytes.most = min(allFree/allCheap, untilAGroupIsFull(view, most))
-	f.usedPercent = bounds{100 * (1 - f.userBytes.most/firstEmpty), 100 * (1 - first/firstEmpty)}
+	// More than firstEmpty fits while the disk that would be full first is offline.
+	f.usedPercent = bounds{100 * max(0, 1-f.userBytes.most/firstEmpty), 100 * max(0, 1-first/firstEmpty)}
 	return f
 }
 
@@ -243,12 +244,14 @@ func (w *world) arriving(m *topology.Map) []bounds {
 			stripes[r.Stripe] = r
 		}
 	}
-	lacking := slices.Clone(sizes)
+	lacking, found := slices.Clone(sizes), w.locate((*disk).responds)
 	for id, r := range stripes {
 		g, group := m.Group(id)
 		for i, n := range group.Disks[:min(r.Code.Pieces(), len(group.Disks))] {
 			sizes[g][i] += float64(space(r))
-			if w.model.stripes[id] != nil && w.diskWith(m.Disks[n]).pieces[segment.Key{Stripe: id, Piece: uint8(i)}] == nil {
+			sources := found[w.model.stripes[id]]
+			canArrive := sources != nil && (len(sources[i]) > 0 || sources.pieces() >= int(r.Code.K))
+			if canArrive && w.diskWith(m.Disks[n]).pieces[segment.Key{Stripe: id, Piece: uint8(i)}] == nil {
 				lacking[g][i] += float64(space(r))
 			}
 		}

@@ -3,12 +3,14 @@
 package simulation
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"ashlar"
 	"ashlar/placement/health"
+	"ashlar/placement/topology"
 )
 
 // falseStatus returns the model's doubts about the free space in a status that was edited.
@@ -89,4 +91,49 @@ func TestFreeSpaceAndPlanOfADrain(t *testing.T) {
 	if r.Failure == nil || !strings.Contains(r.Failure.Text, "any 2 zones after") {
 		t.Errorf("want a false plan:\n%s", strings.Join(r.History, "\n"))
 	}
+}
+
+// No rebuild writes the pieces of an unreadable stripe, so the status need not keep space for them.
+func TestUnreadableStripesDoNotArrive(t *testing.T) {
+	shape := Shape{Hosts: 3, Zones: 3, Disks: 2, Large: ashlar.Code{K: 2, M: 1}, Small: ashlar.Code{K: 1, M: 2}, Groups: 2, Shards: 1, Objects: 20, Fill: 10}
+	run(t, Scenario{Shape: shape}, nil, func(w *world) {
+		w.populate()
+		m := w.operator.Map().Clone()
+		g := &m.Groups[0]
+		own := slices.Clone(g.Disks)
+		g.Disks[0], g.Fills = m.Groups[1].Disks[0], []topology.Fill{{From: own[0], Lost: true}}
+		least := func() float64 {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return w.arriving(m)[g.Disks[0]].least
+		}
+		w.destroyDisk(w.diskWith(m.Disks[own[0]]))
+		if least() == 0 {
+			t.Error("the model expects no rebuild of readable stripes")
+		}
+		for _, n := range own[1:] {
+			w.destroyDisk(w.diskWith(m.Disks[n]))
+		}
+		if got := least(); got != 0 {
+			t.Errorf("the model expects %.0f bytes of unreadable stripes", got)
+		}
+	})
+}
+
+func TestPercentUsedWhileTheSmallestDiskIsOffline(t *testing.T) {
+	runJournal(t, Shape{Hosts: 4, Zones: 1, Disks: 1, Large: ashlar.Code{K: 2, M: 2}, Small: ashlar.Code{K: 1, M: 3}}, func(j *journalRun) {
+		d := j.disks[0]
+		j.change(func() { d.squeezed, d.left = 1, j.diskBytes/3 })
+		j.disturb()
+		j.pass(reportLag)
+		j.takeOffline(d, 1)
+		j.disturb()
+		j.pass(reportLag)
+		if doubts := j.falseStatus(func(*health.Status) {}); doubts != "" {
+			t.Error(doubts)
+		}
+		if j.falseStatus(func(st *health.Status) { st.Room.UsedPercent = 40 }) == "" {
+			t.Error("the model believes any figure")
+		}
+	})
 }
