@@ -230,6 +230,13 @@ func (w *world) restore(ctx context.Context, stream []byte) error {
 		}
 		return nil
 	}}
-	_, err := run.RestoreBackup(ctx, open)
+	info, err := backup.Read(bytes.NewReader(stream), backup.Visitor{Unlock: unlockBackup})
+	if err != nil {
+		return err
+	}
+	if info.Map.NamesKey() == nil { // the root secret opens the key that the disks have got since
+		run.NamesKey = w.namesKey()
+	}
+	_, err = run.RestoreBackup(ctx, open)
 	return err
 }

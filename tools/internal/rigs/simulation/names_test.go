@@ -173,3 +173,15 @@ func TestARecoveryWithoutTheNamesKeyChangesNothing(t *testing.T) {
 		h.requireAll()
 	})
 }
+
+func TestABackupFromBeforeNamesWereHiddenIsRestored(t *testing.T) {
+	runHistories(t, threeHosts, func(h *histories) {
+		stream := h.createBackup()
+		h.beginHidingNames()
+		h.restoreFrom(stream)
+		if !h.operator.Map().HidesNames() {
+			t.Error("names are no longer hidden")
+		}
+		h.requireAll()
+	})
+}
