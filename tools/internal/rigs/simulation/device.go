@@ -44,6 +44,9 @@ type device struct {
 	// missing has the pieces that the log has reported as lost, until they are written again or deleted.
 	// It may list them meanwhile. A daemon's scrub would find them again after a restart.
 	missing map[segment.Key]segment.Info
+	// overwritten has the pieces that a snapshot has brought back after they were written again. A newer
+	// index reports the later write as lost, and must not serve the earlier one in its place.
+	overwritten map[segment.Key]*segment.Record
 	// sequence is that of the log when it was closed.
 	sequence uint64
 	// bad is nil unless some blocks are or were unreadable.
@@ -171,6 +174,10 @@ func (l *diskLog) noteLost(listed map[segment.Key]bool) {
 	maps.DeleteFunc(missing, func(key segment.Key, _ segment.Info) bool { return !listed[key] || l.d.pieces[key] != nil })
 	for _, i := range l.real.Lost() {
 		missing[i.Key] = i
+		if r := l.d.device.overwritten[i.Key]; r != nil && r == l.d.pieces[i.Key] {
+			l.d.lost[i.Key] = time.Now()
+			l.d.drop(i.Key)
+		}
 	}
 	for _, key := range slices.SortedFunc(maps.Keys(missing), compareKeys) {
 		delete(listed, key)

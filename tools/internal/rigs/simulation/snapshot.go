@@ -261,6 +261,8 @@ func (w *world) putBack(s *snapshot) {
 		if d.device != nil {
 			d.device.medium, d.device.unsure = image.device.medium, image.device.unsure
 			maps.Copy(d.device.missing, image.device.missing)
+			d.device.overwritten = maps.Clone(image.pieces)
+			maps.DeleteFunc(d.device.overwritten, func(key segment.Key, r *segment.Record) bool { return d.appended[key] == r })
 		}
 	}
 	w.findUndone(s)

@@ -150,3 +150,34 @@ func TestHostFromAfterSnapshotReturnsLate(t *testing.T) {
 		t.Error(strings.Join(r.History, "\n"))
 	}
 }
+
+// The index has the second write of a piece, and the device only the first.
+func TestAnOverwriteThatTheDeviceHasLost(t *testing.T) {
+	shape := threeHosts
+	shape.RealLogs = true
+	runJournal(t, shape, func(j *journalRun) {
+		j.pass(time.Minute)
+		reported := false
+		for _, d := range j.disks { // if the write opens a segment, the index is rebuilt instead
+			var piece *segment.Record
+			j.change(func() {
+				for _, r := range d.pieces {
+					if r.Owner.Offset == 0 && strings.Contains(r.Owner.Key, "/checkpoint-") { // the index syncs for these
+						piece = r
+					}
+				}
+			})
+			if piece == nil || reported {
+				continue
+			}
+			restore := j.imageDevices([]*host{d.host})
+			must(d.log.Append(j.ctx, piece))
+			time.Sleep(time.Second)
+			restore()
+			reported = d.serves() && slices.ContainsFunc(d.log.real.Lost(), func(i segment.Info) bool { return i.Key == piece.Key })
+		}
+		if !reported {
+			t.Error("no log reports the piece")
+		}
+	})
+}
