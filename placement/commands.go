@@ -11,6 +11,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/health"
+	"ashlar/placement/layout"
 	"ashlar/placement/plan"
 	"ashlar/placement/state"
 	"ashlar/placement/topology"
@@ -118,6 +119,7 @@ func (s *service) Drain(ctx context.Context, req *wire.DrainRequest) (*wire.Drai
 			disks = append(disks, topology.DiskNum(n))
 		}
 		reply := &wire.DrainReply{}
+		var shown []layout.Change
 		if !req.GetCancel() {
 			d := plan.Empty(v.m, v.facts, disks)
 			if reply.Drain, err = json.Marshal(d); err != nil {
@@ -126,9 +128,16 @@ func (s *service) Drain(ctx context.Context, req *wire.DrainRequest) (*wire.Drai
 			if d.Refused != "" || d.Less && !req.GetAcceptLess() {
 				return reply, nil
 			}
+			shown = d.Changes
 		}
 		subject, text := drainEvent(v.m, disks, req.GetCancel())
-		epoch, err := sched.obeyOperator(ctx, s.record, subject, text, func(m *state.Machine) error { return m.Drain(disks, !req.GetCancel()) })
+		epoch, err := sched.obeyOperator(ctx, s.record, subject, text, func(m *state.Machine) error {
+			if err := m.Drain(disks, !req.GetCancel()); err != nil {
+				return err
+			}
+			m.FollowDrain(v.m, shown)
+			return nil
+		})
 		reply.Epoch = uint64(epoch)
 		return reply, err
 	})

@@ -53,7 +53,13 @@ func TestOperatorCommands(t *testing.T) {
 	if err != nil || epoch == 0 || d.Seats == 0 {
 		t.Fatalf("%+v, %v", d, err)
 	}
-	wait(t, c, "the disk is to be empty", func(m *topology.Map) bool { return m.Disks[spare].Drain })
+	m = wait(t, c, "the disk is to be empty", func(m *topology.Map) bool { return m.Disks[spare].Drain })
+	movesAtOnce := func(g topology.Group) bool {
+		return slices.ContainsFunc(g.Fills, func(f topology.Fill) bool { return int(f.From) == spare && f.Since == epoch })
+	}
+	if !slices.ContainsFunc(m.Groups, movesAtOnce) {
+		t.Error("the drain has not begun with the changes that it showed")
+	}
 	if _, err := follower.CancelDrain(ctx, []topology.DiskNum{topology.DiskNum(spare)}); err != nil {
 		t.Error(err)
 	}

@@ -26,6 +26,8 @@ type Drain struct {
 	Refused string `json:"refused,omitempty"`
 	// Less: the cluster tolerates fewer failures afterwards.
 	Less bool `json:"less_redundancy"`
+	// Changes are those that the figures are about.
+	Changes []layout.Change `json:"-"`
 }
 
 // Empty evaluates what happens if the positions of some disks go to others. It starts from the table
@@ -64,7 +66,7 @@ func empty(m *topology.Map, f health.Facts, disks []topology.DiskNum, placesOf p
 		steps = append(steps, with(after, first))
 	}
 	after = steps[0]
-	d.Cost = cost(m, f, changes)
+	d.Changes, d.Cost = changes, cost(m, f, changes)
 	d.UsableBytes, d.Survives = compare(m, after, f)
 	d.UsableBytes, d.During = d.UsableBytes.forContent(m, after, f), d.Survives.during(m, f, changes, steps...)
 	d.Less = d.Survives.Less()

@@ -46,6 +46,20 @@ func (s *Machine) Drain(disks []topology.DiskNum, on bool) error {
 	return nil
 }
 
+// FollowDrain makes the changes that were predicted for a drain, on the map seen. A later search could find disks
+// fuller, and choose others with which the cluster survives less than the operator has accepted. That search
+// gets the positions that are being filled, and those whose group or new disk has changed since.
+func (s *Machine) FollowDrain(seen *topology.Map, changes []layout.Change) {
+	m := s.Map()
+	if len(m.Groups) != len(seen.Groups) || !s.mayMoveData(s.ticked) {
+		return
+	}
+	s.reassign(slices.DeleteFunc(slices.Clone(changes), func(c layout.Change) bool {
+		return !slices.Equal(m.Groups[c.Group].Disks, seen.Groups[c.Group].Disks) || s.pinned(c.Group, c.Position) ||
+			!m.Live(c.To) || m.Disks[c.To].Drain || m.Disks[c.To].LastResort != seen.Disks[c.To].LastResort
+	}))
+}
+
 // ClearDisk has a disk's daemon forget the faults that it has reported, and ends an automatic drain. It dismisses
 // a dead or missing disk that nothing needs. Repeating it is no error.
 func (s *Machine) ClearDisk(now time.Time, n topology.DiskNum) error {

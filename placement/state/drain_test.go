@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -78,5 +79,33 @@ func TestVersion1HostIsRejectedWhileDataMoves(t *testing.T) {
 	c.drain(1, 1, false)
 	if c.m().Format() != topology.FormatFirst {
 		t.Errorf("a map at rest has format %d", c.m().Format())
+	}
+}
+
+// The disks that were predicted are fuller by the time of the order. A new search would avoid them.
+func TestADrainFollowsItsPrediction(t *testing.T) {
+	c := newCrew(t)
+	_, n := c.m().DiskByID(ashlar.DiskID{2, 1})
+	seen := c.m().Clone()
+	seen.Disks[n].Drain = true
+	changes, err := Vacate(seen, Places(seen, func(topology.DiskNum) uint64 { return 0 }), Pinned(seen))
+	if err != nil || len(changes) < 2 {
+		t.Fatal(changes, err)
+	}
+	for _, change := range changes {
+		id := seen.Disks[change.To].ID
+		c.beats[id[0]-1].Disks[id[1]].Used = 1 << 40 / 100 * (FullShare + 1)
+	}
+	c.pass(time.Second)
+	slices.Reverse(seen.Groups[changes[0].Group].Disks) // this group has changed too
+	if err := c.s.Drain([]topology.DiskNum{n}, true); err != nil {
+		t.Fatal(err)
+	}
+	c.s.FollowDrain(seen, changes)
+	c.pass(time.Second)
+	for i, change := range changes {
+		if got := c.m().Groups[change.Group].Disks[change.Position]; (got == change.To) != (i > 0) || got == n {
+			t.Errorf("change %d, %+v: the position is on disk %d", i, change, got)
+		}
 	}
 }
