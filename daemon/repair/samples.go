@@ -39,7 +39,7 @@ type sample struct {
 
 	epoch    ashlar.Epoch // of the map that the rest is computed for
 	survives health.Survival
-	changed  bool // a handoff disk is offline, or a position has space
+	changed  bool // a handoff disk is offline or unsuitable, or a position has space
 }
 
 // handedOffPieces is the state of this file. Queue.mu guards it.
@@ -117,7 +117,7 @@ func (q *Queue) weighSamplesLocked(m *topology.Map) (worst *health.Survival) {
 
 func (s *sample) weigh(m *topology.Map, set diskSet) {
 	var missing [ashlar.PiecesMax]bool
-	s.changed = false
+	s.changed = !spreadsAsWell(m, s.stripe, set.code, set.handedOff)
 	for i := range set.code.Pieces() {
 		if id, handedOff := set.handedOff.Disk(i); handedOff {
 			disk, n := m.DiskByID(id)
