@@ -25,6 +25,7 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/backup"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
@@ -233,6 +234,9 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 	}
 	omitted, err := r.addForks(ctx, adopter, m, ids)
 	if err != nil {
+		return err
+	}
+	if err := directory.ReviveOwners(ctx, rows, func(done string) { r.say("%s", done) }); err != nil {
 		return err
 	}
 	if m.Stored&topology.StoresCompression != 0 {

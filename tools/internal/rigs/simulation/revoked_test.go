@@ -229,3 +229,59 @@ func (h *histories) revokeOnFullDisks(then string) {
 		h.t.Errorf("the map revokes %v", has)
 	}
 }
+
+// The account's deletion has space on full disks, and that of its bucket has none.
+func TestADeletedAccountReturnsSuspendedWithItsBucket(t *testing.T) {
+	runHistories(t, threeHosts, func(h *histories) {
+		accounts, err := iam.NewStatic(iam.KeyConfig{}, nil)
+		must(err)
+		users := func() *directory.Directory {
+			return directory.New(client.NewMeta(h.operator.Map, h.operatorsHosts.Shards), accounts, directory.Options{})
+		}
+		owner, other := &directory.Tenant{Name: "lab"}, &directory.Tenant{Name: "empty"}
+		for _, tenant := range []*directory.Tenant{owner, other} {
+			_, err = users().CreateTenant(h.ctx, tenant)
+			must(err)
+		}
+		must(h.s3.CreateBucket(h.ctx, owner.Account().Canonical, "samples", ""))
+		h.wait(time.Minute)
+		cram := func(by int) {
+			h.change(func() {
+				for _, d := range h.disks {
+					d.crammed += by
+				}
+			})
+		}
+		cram(1)
+		h.wait(health.JournalLagMax)
+		must(h.s3.DeleteBucket(h.ctx, "samples"))
+		for _, tenant := range []*directory.Tenant{owner, other} {
+			_, err = users().DeleteTenant(h.ctx, tenant.Name, func(context.Context, string) error { return nil })
+			must(err)
+		}
+		h.wait(health.JournalLagMax)
+		for _, one := range h.hosts {
+			h.crash(one, 0)
+			h.change(func() { one.eraseState(); h.wipe(one) })
+		}
+		cram(-1)
+		for _, one := range h.hosts {
+			h.start(one)
+		}
+		h.wait(time.Minute)
+		h.recoverShards()
+
+		if got, err := users().FindTenant(h.ctx, "lab"); err != nil || got.State != directory.Tenant_SUSPENDED || len(got.RootKeys) > 0 {
+			t.Errorf("the bucket's owner is %v: %v", got, err)
+		}
+		if _, err := users().Lookup(h.ctx, owner.RootKeys[0], ""); !errors.Is(err, sigv4.ErrUnknownKey) {
+			t.Errorf("its root key: %v", err)
+		}
+		if got, err := users().FindTenant(h.ctx, other.Id); err != nil || got.State != directory.Tenant_DELETED {
+			t.Errorf("the account without a bucket is %v: %v", got, err)
+		}
+		if err := h.s3.CreateBucket(h.ctx, owner.Account().Canonical, "further", ""); err != nil {
+			t.Errorf("the account cannot own a new bucket: %v", err)
+		}
+	})
+}
