@@ -117,10 +117,10 @@ func (r Remote) CheckOutside(ctx context.Context, cluster string) error {
 		return exit.Errorf(exit.Rejected, "nothing was written, because %v is in the cluster that the backup is of, "+
 			"where it would be lost with the metadata. Name a bucket of another S3 store, or a directory", r)
 	}
-	if errors.As(err, &s3client.ConnError{}) {
+	if s3client.Transient(err) { // it may be this cluster, and recover before the upload
 		return err
 	}
-	return ctx.Err() // another store may respond to this request with any error
+	return ctx.Err() // another store may respond to this request with any other error
 }
 
 // list returns the names of the objects below the prefix that begin with start.

@@ -114,6 +114,23 @@ func TestRotationInAFlakyStore(t *testing.T) {
 	check(errors.Is(err, failure), 30)
 }
 
+func TestAStoreThatIsBusyMayBeTheOwnCluster(t *testing.T) {
+	t.Setenv("ASHLAR_BACKUP_ACCESS_KEY", "key")
+	t.Setenv("ASHLAR_BACKUP_SECRET_KEY", "secret")
+	for status, passes := range map[int]bool{400: true, 403: true, 501: true, 429: false, 500: false, 503: false} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
+		t.Cleanup(server.Close)
+		r, err := ParseURL(server.URL+"/b/p", true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.pause = time.Millisecond
+		if err := r.CheckOutside(t.Context(), "a"); (err == nil) != passes {
+			t.Errorf("status %d: %v", status, err)
+		}
+	}
+}
+
 func TestEveryBackupLeavesSpace(t *testing.T) {
 	for _, c := range [][3]uint64{{1, 100 * ashlar.GiB, ashlar.GiB}, {1, 2000 * ashlar.MiB, 100 * ashlar.MiB}, {ashlar.GiB, 100 * ashlar.GiB, 20 * ashlar.GiB}} {
 		if got := reserve(c[0], c[1]); got != c[2] {
