@@ -274,8 +274,11 @@ func RestoreAmended(ctx context.Context, place Place, dial func(ashlar.HostID) (
 				break
 			}
 		}
+		if ashlar.Is(err, ashlar.Unavailable) {
+			err = fmt.Errorf("metadata shard 0 does not respond: check that the daemons run, and run the command again: %w", err)
+		}
 		if err != nil {
-			return info, fmt.Errorf("metadata shard 0 does not respond: check that the daemons run, and run the command again: %w", err)
+			return info, err
 		}
 	}
 	if _, err := readAll(open, func(r io.Reader) (Info, error) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -306,6 +307,29 @@ func TestTheWaitForALeaderEnds(t *testing.T) {
 			began := time.Now()
 			if err := atLeader(ctx, func() error { return errInjected }); !errors.Is(err, errInjected) || time.Since(began) != want {
 				t.Errorf("with a deadline of %v: %v after %v", deadline, err, time.Since(began))
+			}
+		})
+	}
+}
+
+// failingAmendment fails at its first call.
+type failingAmendment struct {
+	Amendment
+	err error
+}
+
+func (a failingAmendment) Begun(context.Context, meta.Store, ashlar.ID) (bool, error) {
+	return false, a.err
+}
+
+func TestOnlyAnUnavailableShardIsSaidNotToRespond(t *testing.T) {
+	for _, kind := range []ashlar.Kind{ashlar.Unavailable, ashlar.Denied} {
+		synctest.Test(t, func(t *testing.T) {
+			c, failure := newEmptyCluster(t), ashlar.E("test", "", kind, errors.New("injected"))
+			open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(c.stream)), nil }
+			_, err := RestoreAmended(t.Context(), c, c.dial, open, nil, failingAmendment{err: failure}, nil)
+			if !errors.Is(err, failure) || strings.Contains(err.Error(), "does not respond") != (kind == ashlar.Unavailable) {
+				t.Errorf("%v: %v", kind, err)
 			}
 		})
 	}
