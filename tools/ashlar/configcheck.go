@@ -95,7 +95,7 @@ const versionTimeout, upgradeStepsTimeout = 3 * time.Second, time.Minute
 func printUpgradeSteps(cmd *cobra.Command, volume container.Findings) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), versionTimeout)
 	defer cancel()
-	var store upgradesteps.Store
+	store := upgradesteps.Store{BackupEnv: connect.ConfigDir + "/backup.env"}
 	status, err := connect.Target{}.Status(ctx)
 	if err == nil && status.FeatureLevel != 0 {
 		store.Status = &status

@@ -1,7 +1,7 @@
 // Package upgradesteps names the changelog's steps that a store of version 6 needs before its upgrade.
 //
 // It is the part of `ashlar config check` for changes that do not keep a service from starting. A step is left
-// out only if the gateway's file or the running store shows that it does not apply. The package changes
+// out only if a configuration file or the running store shows that it does not apply. The package changes
 // nothing, and does not find out which version a store has: its caller does.
 package upgradesteps
 
@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"os"
 	"regexp"
 	"slices"
 
@@ -31,6 +32,8 @@ type Store struct {
 	Status  *health.Status
 	// Root calls the running gateway with the root key.
 	Root *signed.Client
+	// BackupEnv is the path of the backup timer's variables. The file need not exist.
+	BackupEnv string
 }
 
 // Steps returns one line for each step.
@@ -57,6 +60,9 @@ func (s Store) Steps(ctx context.Context) (lines []string) {
 		add("Replicas are encrypted: if a replication target has no key for SSE-S3, set unencrypted-replicas = true for it.", replicas, nil)
 		add("A full event queue slows its bucket's writers: remove the rules of targets that `ashlar notify status` shows to be dead.", targets, nil)
 	}
+	if s.mayBackUpToURL() {
+		lines = append(lines, "A backup to a bucket of its own cluster is rejected: if DIRECTORY in "+s.BackupEnv+" is one, name another S3 store or a directory.")
+	}
 	full, err := s.fullDisks()
 	add("A PUT fails if a full disk's piece fits on no other: if the status shows DISK_FULL, free space or add a disk.", full, err)
 
@@ -72,7 +78,7 @@ func (s Store) Steps(ctx context.Context) (lines []string) {
 	return append(lines,
 		"Provision files, imports and `mc admin` do not bring back a deleted access key: give it a new secret, or a new id if version 6 deleted it.",
 		"Presigned URLs with Signature Version 2 are rejected for listings, conditions and documents without Content-MD5: make clients sign those with Version 4.",
-		"Scripts: check `restore`, `disk claim`, `bucket quota`, `site remove`, `status --strict` and thresholds on capacity against CHANGELOG.md, and load the new alert rules.")
+		"Scripts: check `backup create`, `restore`, `disk claim`, `bucket quota`, `site remove`, `status --strict` and thresholds on capacity against CHANGELOG.md, and load the new alert rules.")
 }
 
 func (s Store) ofKeys(g *s3gw.Config) (lines []string) {
@@ -88,6 +94,14 @@ func (s Store) ofKeys(g *s3gw.Config) (lines []string) {
 		step += " It is short, so replace it first."
 	}
 	return append(lines, step)
+}
+
+// The access key counts too, because a drop-in of the unit may have the URL.
+var backupToURL = regexp.MustCompile(`(?m)^\s*(DIRECTORY\s*=.*://|ASHLAR_BACKUP_ACCESS_KEY\s*=)`)
+
+func (s Store) mayBackUpToURL() bool {
+	text, err := os.ReadFile(s.BackupEnv)
+	return backupToURL.Match(text) || err != nil && !errors.Is(err, os.ErrNotExist)
 }
 
 var errUnknown = errors.New("unknown")

@@ -3,6 +3,8 @@ package upgradesteps
 import (
 	"net/http/httptest"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -35,7 +37,7 @@ func running(t *testing.T) Store {
 	t.Cleanup(backend.Close)
 	server := httptest.NewServer(s3gw.New(s3gw.Options{Backend: backend, Operator: root.Accounts()[0].Canonical, Credentials: directory.New(rows, root, directory.Options{})}).Handler())
 	t.Cleanup(server.Close)
-	return Store{&s3gw.Config{}, &health.Status{}, &signed.Client{Endpoint: server.URL, Keys: signed.Keys{AccessKey: "root", SecretKey: "short", Region: "us-east-1"}}}
+	return Store{Gateway: &s3gw.Config{}, Status: &health.Status{}, Root: &signed.Client{Endpoint: server.URL, Keys: signed.Keys{AccessKey: "root", SecretKey: "short", Region: "us-east-1"}}}
 }
 
 // expect wants one step for each text.
@@ -83,4 +85,20 @@ func TestStepsNameWhatTheyApplyTo(t *testing.T) {
 	_, err = s.iam().DeactivateKey(ctx, "ann", "of-ann")
 	check(t, err)
 	expect(t, s, "cannot return", "It is short", "Found: far.", "Found: hook.", "Found: h1/d1.", "Found: buckets/photos, users/ann.", "account. Found: of-ann.", "activate`. Found: of-ann.")
+}
+
+func TestABackupTimerWithAURLIsNamed(t *testing.T) {
+	s := running(t)
+	s.BackupEnv = filepath.Join(t.TempDir(), "backup.env")
+	expect(t, s)
+	for text, want := range map[string][]string{
+		"# DIRECTORY=https://s3.example.com/b\nDIRECTORY=/backup\n": nil,
+		"KEEP=3\nDIRECTORY=\"https://s3.example.com/b\"\n":          {s.BackupEnv},
+		"ASHLAR_BACKUP_ACCESS_KEY=backup\n":                         {s.BackupEnv},
+	} {
+		check(t, os.WriteFile(s.BackupEnv, []byte(text), 0o600))
+		expect(t, s, want...)
+	}
+	s.BackupEnv = t.TempDir() // which cannot be read
+	expect(t, s, "its own cluster")
 }
