@@ -162,9 +162,10 @@ type diskKeeper struct {
 	}
 	// unopened is a version that nothing opened, with what was tried.
 	unopened struct {
-		sealed string
-		wish   wish
-		at     time.Time
+		vaultErr error
+		sealed   string
+		wish     wish
+		at       time.Time
 	}
 }
 
@@ -262,10 +263,14 @@ func (k *diskKeeper) round(ctx context.Context, w wish) (err error) {
 // shard, because those may need this key to start.
 func (k *diskKeeper) restoreNames(ctx context.Context, keys topology.DiskKeys, sealed *Sealed, w wish) error {
 	if u := &k.unopened; u.sealed != keys.Sealed || u.wish != w || time.Since(u.at) >= sampleEvery {
-		if keys.Names = string(sealed.NamesKey(ctx, w.ring, w.secret.Value, w.vault)); keys.Names != "" {
+		names, err := sealed.NamesKey(ctx, w.ring, w.secret.Value, w.vault)
+		if keys.Names = string(names); keys.Names != "" {
 			return k.send(ctx, keys)
 		}
-		u.sealed, u.wish, u.at = keys.Sealed, w, time.Now()
+		u.sealed, u.wish, u.at, u.vaultErr = keys.Sealed, w, time.Now(), err
+	}
+	if err := k.unopened.vaultErr; err != nil {
+		return fmt.Errorf("they have newer keys, which the key server of [vault] does not open: %w", err)
 	}
 	return errors.New("they have newer keys, which neither its keyring nor its root secret opens: give it the newest keyring or root secret")
 }

@@ -249,7 +249,7 @@ func TestAReplacedSecretOpensNothing(t *testing.T) {
 		s.start(g)
 		noError(t, g.Check(t.Context()))
 		s.setSecret(g, "second secret")
-		if s.recovered("second secret") != text || s.sealed().NamesKey(t.Context(), nil, "first secret", nil) != nil {
+		if s.recovered("second secret") != text || namesKey(t, s.sealed(), nil, "first secret", nil) != nil {
 			t.Fatal("when the gateway accepts the new secret, the disks still need the old one")
 		}
 		s.kill(g)
@@ -412,7 +412,7 @@ func TestTheKeyringLeavesTheDisksAfterTheMoveToAKeyServer(t *testing.T) {
 		_, err := UpdateRoster(t.Context(), s.rows, func(r *Roster) error { r.Accepted[0].Unused = time.Now(); return nil })
 		noError(t, err)
 		time.Sleep(time.Minute)
-		if s.sealed().HasKeyring || !bytes.Equal(s.sealed().NamesKey(t.Context(), nil, "", g.vault), s.maps().NamesKey()) {
+		if s.sealed().HasKeyring || !bytes.Equal(namesKey(t, s.sealed(), nil, "", g.vault), s.maps().NamesKey()) {
 			t.Error("want the disks to have no keyring, and the key server to open their names")
 		}
 	})
@@ -430,7 +430,7 @@ func TestAGatewayWithoutKeysStillRenewsTheSecret(t *testing.T) {
 		g.path, g.secret = "", "second secret"
 		s.start(g)
 		time.Sleep(5 * time.Second)
-		if !bytes.Equal(s.sealed().NamesKey(t.Context(), nil, "second secret", nil), s.maps().NamesKey()) {
+		if !bytes.Equal(namesKey(t, s.sealed(), nil, "second secret", nil), s.maps().NamesKey()) {
 			t.Errorf("the new secret does not open the names: %+v", g.Report())
 		}
 	})
@@ -453,7 +453,7 @@ func TestKeyringOffTheDisks(t *testing.T) {
 		if opened, err := sealed.Open("first secret"); err != nil || opened.Keyring != nil || sealed.HasKeyring {
 			t.Errorf("the disks still have the keyring: %v", err)
 		}
-		if !bytes.Equal(sealed.NamesKey(t.Context(), ring, "", nil), s.maps().NamesKey()) || sealed.NamesKey(t.Context(), foreign, "", nil) != nil {
+		if !bytes.Equal(namesKey(t, sealed, ring, "", nil), s.maps().NamesKey()) || namesKey(t, sealed, foreign, "", nil) != nil {
 			t.Error("want the names to open with a copy of the keyring, and with no other")
 		}
 	})
@@ -635,4 +635,11 @@ func TestAGatewayThatIsKilledAfterAMoveHoldsNoKeyBack(t *testing.T) {
 			t.Errorf("the entries are %+v; the gateway reports %q", r.Gateways, g.Report().Waiting)
 		}
 	})
+}
+
+func namesKey(t *testing.T, s *Sealed, ring *Ring, secret string, vault store.Keys) []byte {
+	t.Helper()
+	names, err := s.NamesKey(t.Context(), ring, secret, vault)
+	noError(t, err)
+	return names
 }

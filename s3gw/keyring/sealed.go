@@ -93,26 +93,28 @@ func (s *Sealed) Open(secret string) (*Opened, error) {
 }
 
 // NamesKey opens the key for names with a keyring, a secret or a key server. Each may be absent.
-// It returns nil if none of them does.
-func (s *Sealed) NamesKey(ctx context.Context, ring *Ring, secret string, vault store.Keys) []byte {
+// It returns nil if none of them does. The error is that of the key server.
+func (s *Sealed) NamesKey(ctx context.Context, ring *Ring, secret string, vault store.Keys) ([]byte, error) {
 	for _, with := range ring.namesSealers() {
 		for _, sealed := range s.ByKeys {
 			if names, err := sse.OpenKey(with, sealed, sealedAAD); err == nil {
-				return names[:]
+				return names[:], nil
 			}
 		}
 	}
 	if secret != "" {
 		if o, err := s.Open(secret); err == nil {
-			return o.Names
+			return o.Names, nil
 		}
 	}
-	if vault != nil && s.ByVault != nil {
-		if names, err := vault.Open(ctx, s.ByVault.Mode, s.ByVault.Key, s.ByVault.Names, sealedAAD); err == nil {
-			return names[:]
-		}
+	if vault == nil || s.ByVault == nil {
+		return nil, nil
 	}
-	return nil
+	names, err := vault.Open(ctx, s.ByVault.Mode, s.ByVault.Key, s.ByVault.Names, sealedAAD)
+	if err != nil {
+		return nil, err
+	}
+	return names[:], nil
 }
 
 // namesSealers returns the sse-s3 keys, or without any the first kms key. A nil keyring has none.

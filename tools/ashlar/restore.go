@@ -90,6 +90,9 @@ func (r *restoring) opener(ctx context.Context, bar *ui.Progress) func() (io.Rea
 
 // preview compares the backup with a cluster that is running.
 func (r *restoring) preview(ctx context.Context, q *connect.Quorum) error {
+	if err := r.run.ReadNamedKeys(); err != nil {
+		return err
+	}
 	m, err := q.Await(ctx, (*topology.Map).Formed)
 	if err == nil {
 		err = connect.CheckListening(m)
@@ -98,7 +101,7 @@ func (r *restoring) preview(ctx context.Context, q *connect.Quorum) error {
 		return err
 	}
 	bar := progress(r.cmd)
-	r.run.Place = q.Client
+	// r.run gets no Place here: the restore will have an empty quorum, and cannot take the key from this map.
 	run := &recovery.Run{Place: q.Client, Hosts: q.Hosts, Out: bar, DryRun: r.dryRun, UnlockBackup: r.run.BackupKey(ctx)}
 	if r.dryRun && !wantsJSON(r.cmd) {
 		run.Out = r.cmd.OutOrStdout()

@@ -292,7 +292,7 @@ func (c *Cluster) bringUp(ctx context.Context) error {
 		if err != nil {
 			return nil, err
 		}
-		return sealed.NamesKey(ctx, ring, "", nil), nil
+		return sealed.NamesKey(ctx, ring, "", nil)
 	}
 	_, err := backup.RestoreAmended(ctx, c.place, c.registry.Shards, func() (io.ReadCloser, error) { return os.Open(c.restore) },
 		func() error { return c.startHosts(ctx) }, nil, unlock)

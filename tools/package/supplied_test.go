@@ -68,6 +68,18 @@ func withSuppliedKey(t *testing.T, s store) {
 	s.with("ASHLAR_PREVIOUS_KEY=" + first).run(t).healthy().stop()
 	c = s.run(t).healthy()
 	get(t, c.s3("ADMIN", rootSecret))
+	c.passes(ashlar, "backup", "create", "/data/state/second.bak")
+	c.stop()
+
+	// The stopped container opens a backup with its supplied key, also one from before that was changed.
+	restore := s
+	restore.command = []string{ashlar, "container", "restore", "/data/state/now.bak"}
+	restore.run(t).exits(3, "Confirm with --yes")
+	restore.command = []string{ashlar, "container", "restore", "--yes", "/data/state/second.bak"}
+	restore.with("ASHLAR_CLUSTER_SECRET=").run(t).exits(3, "ASHLAR_CLUSTER_SECRET is not set")
+	restore.run(t).exits(0, "The backup is restored")
+	c = s.run(t).healthy()
+	get(t, c.s3("ADMIN", rootSecret))
 	c.stop()
 
 	// Only the disk is left. It has the added key, which the root secret must not open.

@@ -3,6 +3,7 @@ package recovery
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"time"
@@ -106,7 +107,7 @@ func (r *Run) unlock(ctx context.Context, m *topology.Map) (err error) {
 	if found == nil {
 		return err
 	}
-	if r.NamesKey = found.NamesKey(ctx, r.Keyring, r.Secret, r.Vault); r.NamesKey != nil {
+	if r.NamesKey = r.OpenNames(ctx, found.Sealed, r.Secret); r.NamesKey != nil {
 		return nil
 	}
 	have := "no keyring was found"
@@ -117,7 +118,24 @@ func (r *Run) unlock(ctx context.Context, m *topology.Map) (err error) {
 	if found.HasKeyring {
 		next = "Run `ashlar keyring recover`, which needs the root secret, or name the cluster's keyring with --keyring"
 	}
-	return lockedError{reject("nothing was changed, because the metadata on the data disks is encrypted, %s, and no root secret of this server opens it.\n%s", have, next)}
+	return lockedError{reject("nothing was changed, because the metadata on the data disks is encrypted, %s, and no root secret of this server opens it.\n%s%s", have, r.VaultAdvice(), next)}
+}
+
+// OpenNames returns the names key, or nil if neither Keyring, the secret nor Vault opens it. It may set VaultErr.
+func (r *Run) OpenNames(ctx context.Context, sealed *keyring.Sealed, secret string) []byte {
+	names, err := sealed.NamesKey(ctx, r.Keyring, secret, r.Vault)
+	if err != nil {
+		r.VaultErr = err
+	}
+	return names
+}
+
+// VaultAdvice returns a line that precedes the advice to name another key, or nothing without VaultErr.
+func (r *Run) VaultAdvice() string {
+	if r.VaultErr == nil {
+		return ""
+	}
+	return fmt.Sprintf("The key server has failed (%v): check it and [vault] in gateway.toml, and try again. Or use another key:\n", r.VaultErr)
 }
 
 // lockedError is a Refusal that is also journal.ErrNoKey.

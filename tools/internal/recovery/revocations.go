@@ -135,8 +135,8 @@ func (r revocations) readOpened(ctx context.Context, set *journalread.Set) (pres
 	case err != nil && !errors.Is(err, journal.ErrNoKey), err == nil && set.MissingKey() == nil:
 		return present, complete, err
 	case !r.AcceptMissingKeys:
-		return nil, false, errors.New("they are in the encrypted journal, and neither the keyring nor the root secret of this server opens it. " +
-			"Name the cluster's keyring with --keyring; `ashlar keyring recover` gets it from the data disks. " +
+		return nil, false, errors.New("they are in the encrypted journal, and neither the keyring nor the root secret of this server opens it.\n" + r.VaultAdvice() +
+			"Name the cluster's keyring with --keyring, or a file with the present root secret with --secret-file. " +
 			"If it is lost, pass --accept-missing-keys, and repeat the revocations afterwards")
 	}
 	return present, false, nil

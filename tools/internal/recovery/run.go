@@ -42,6 +42,8 @@ type Run struct {
 	// Secret and Vault may open the keys on the data disks if the keyring does not. Both are optional.
 	Secret string
 	Vault  store.Keys
+	// VaultErr is the last failure of the key server, or of its configuration.
+	VaultErr error
 	// NamesKey decrypts the journal and the owners of pieces. It is nil if the disks have no sealed keys.
 	NamesKey []byte
 	// KeyringMissing says that this server's gateway names a keyring file that does not exist.

@@ -6,7 +6,6 @@ import (
 
 	"ashlar/daemon/meta/backup"
 	"ashlar/s3gw/keyring"
-	"ashlar/s3gw/textfile"
 	"ashlar/tools/dev"
 	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/recovery"
@@ -41,7 +40,7 @@ func (r *Recovery) findBackupKey(ctx context.Context, lock backup.Lock) ([]byte,
 	sealed, err := keyring.ParseSealed(string(lock.Sealed))
 	note(err)
 	if err == nil {
-		if names := sealed.NamesKey(ctx, own.Keyring, "", own.Vault); lock.Fits(names) {
+		if names := own.OpenNames(ctx, sealed, ""); lock.Fits(names) {
 			return names, nil
 		}
 	}
@@ -55,12 +54,16 @@ func (r *Recovery) findBackupKey(ctx context.Context, lock backup.Lock) ([]byte,
 	next := "Name a keyring of its time with --keyring. Or run the command on a server with data disks of that cluster (--devices), " +
 		"and name a file with the present root secret with --secret-file"
 	if found != nil {
-		if names := found.NamesKey(ctx, own.Keyring, own.Secret, own.Vault); lock.Fits(names) {
+		if names := own.OpenNames(ctx, found.Sealed, own.Secret); lock.Fits(names) {
 			return names, nil
 		}
 		next = "Name a file with the present root secret with --secret-file, or a keyring of its time or of today with --keyring"
 	}
-	return nil, exit.Errorf(exit.Rejected, "%w, and no key here opens it. It is of cluster %q.\n%s%s", backup.ErrLocked, lock.Name, next, strings.Join(failures, ""))
+	if sealed != nil && sealed.ByVault != nil && own.Vault == nil && own.VaultErr == nil {
+		next = "To use its key server, run the command where gateway.toml has [vault], without --keyring and --secret-file.\n" + next
+	}
+	return nil, exit.Errorf(exit.Rejected, "%w, and no key here opens it. It is of cluster %q.\n%s%s%s",
+		backup.ErrLocked, lock.Name, own.VaultAdvice(), next, strings.Join(failures, ""))
 }
 
 // NamesAKey reports whether the operator has named a keyring or a secret.
@@ -75,13 +78,13 @@ func (r *Recovery) backupOpeners() (own *Recovery, err error) {
 		return own, own.readKeyring(dev.KeyringOf(r.Target.Dir))
 	case !r.NamesAKey():
 		return own, own.ownKeyring()
-	case r.SecretFile != "":
-		if own.Secret, err = textfile.Secret(r.SecretFile); err != nil {
-			return nil, exit.Errorf(exit.Usage, "--secret-file: %w", err)
-		}
+	}
+	err = r.ReadNamedKeys()
+	if r.SecretFile != "" {
+		own.Secret = r.Secret
 	}
 	if r.KeyringFile != "" {
-		own.Keyring, err = keyring.Read(r.KeyringFile)
+		own.Keyring = r.Keyring
 	}
 	return own, err
 }

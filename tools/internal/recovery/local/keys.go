@@ -7,6 +7,7 @@ import (
 	"ashlar/daemon"
 	"ashlar/diskmgr"
 	"ashlar/s3gw"
+	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/textfile"
 	"ashlar/s3gw/transit"
 	"ashlar/tools/dev"
@@ -112,13 +113,30 @@ func ownSecret(target connect.Target) string {
 	return secret
 }
 
+// ReadNamedKeys reads SecretFile and KeyringFile if they are set. It does so once, because they may be pipes.
+func (r *Recovery) ReadNamedKeys() (err error) {
+	if r.SecretFile != "" && r.Secret == "" {
+		if r.Secret, err = textfile.Secret(r.SecretFile); err != nil {
+			return exit.Errorf(exit.Usage, "--secret-file: %w", err)
+		}
+	}
+	if r.KeyringFile != "" && r.Keyring == nil {
+		r.Keyring, err = keyring.Read(r.KeyringFile)
+	}
+	return err
+}
+
 // findSecrets gives the run what may open the data disks besides the keyring.
 func (r *Recovery) findSecrets() {
-	r.Secret = ownSecret(r.Target)
+	if r.SecretFile == "" {
+		r.Secret = ownSecret(r.Target)
+	}
 	var gateway s3gw.Config
 	if !r.Target.IsDev() && readIfThere("gateway", &gateway) == nil && gateway.Vault != nil {
 		if vault, err := transit.New(*gateway.Vault); err == nil {
 			r.Vault = vault
+		} else {
+			r.VaultErr = err
 		}
 	}
 }

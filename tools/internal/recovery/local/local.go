@@ -34,13 +34,16 @@ const WorkDirDefault = "/var/lib/ashlar/recover"
 // nextDefault follows a recovery that leaves nothing to do.
 const nextDefault = "ashlar status"
 
+// configDir is another directory in tests.
+var configDir = connect.ConfigDir
+
 // Recovery is a recovery.Run that completes its inputs from this server or from a dev cluster.
 type Recovery struct {
 	recovery.Run
 	Target connect.Target
 	// KeyringFile overrides that of gateway.toml.
 	KeyringFile string
-	// SecretFile has the root secret for BackupKey, in place of this server's.
+	// SecretFile has the root secret for a restore, in place of this server's.
 	SecretFile string
 	// StateDirs are those of services whose configuration is not in /etc/ashlar.
 	StateDirs []string
@@ -135,9 +138,10 @@ func (r *Recovery) inCluster(ctx context.Context, shards []ashlar.ShardID) (*rec
 
 // Restore is RestoreBackup with the keys of this server.
 func (r *Recovery) Restore(ctx context.Context, open func() (io.ReadCloser, error)) (backup.Info, error) {
-	if err := r.ownKeyring(); err != nil && r.KeyringFile != "" { // most restores need none
+	if err := r.ReadNamedKeys(); err != nil {
 		return backup.Info{}, err
 	}
+	_ = r.ownKeyring() // most restores need none
 	r.UnlockBackup = r.BackupKey(ctx)
 	return r.RestoreBackup(ctx, open)
 }
@@ -165,10 +169,10 @@ func (r *Recovery) ownKeyring() error {
 // readKeyring reads the file of --keyring, or else the usual one if it is there, and the other secrets.
 func (r *Recovery) readKeyring(usual string) (err error) {
 	r.findSecrets()
-	if _, err := os.Stat(usual); r.KeyringFile == "" && err != nil {
-		return nil
+	if _, err := os.Stat(usual); r.KeyringFile != "" || err != nil {
+		return r.ReadNamedKeys()
 	}
-	r.Keyring, err = keyring.Read(cmp.Or(r.KeyringFile, usual))
+	r.Keyring, err = keyring.Read(usual)
 	return err
 }
 
@@ -184,7 +188,7 @@ func (r *Recovery) ownDisks() error {
 }
 
 func readIfThere(service string, into any) error {
-	path := filepath.Join(connect.ConfigDir, service+".toml")
+	path := filepath.Join(configDir, service+".toml")
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -6,9 +6,11 @@ import (
 	"bytes"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,6 +18,7 @@ import (
 	"ashlar/daemon/meta/backup"
 	"ashlar/placement/topology"
 	"ashlar/tools/dev"
+	"ashlar/tools/dev/devtest"
 	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/internal/recovery/backupfile"
 	"ashlar/tools/internal/recovery/local"
@@ -80,6 +83,36 @@ func TestABackupOpensAfterBothKeysWereRotated(t *testing.T) {
 		if c.opens && err != nil || !c.opens && (!errors.Is(err, backup.ErrLocked) || !strings.Contains(err.Error(), "--secret-file")) {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestTheDryRunOfARestoreNeedsTheKey(t *testing.T) {
+	t.Parallel()
+	cfg := clustertest.Smallest(t)
+	clustertest.StartMany(t, cfg)
+	q, err := connect.Target{Dir: cfg.Dir}.Dial(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer q.Close()
+	q.Follow(t.Context())
+	if _, err := q.Wait(t.Context(), (*topology.Map).HidesNames); err != nil {
+		t.Fatal(err)
+	}
+	run := func(args ...string) error {
+		if out, err := exec.CommandContext(t.Context(), devtest.Program(t), append(args, "--dir", cfg.Dir)...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	}
+	dir := t.TempDir()
+	path, foreign := filepath.Join(dir, "backup"), filepath.Join(dir, "keyring")
+	err = os.WriteFile(foreign, []byte("sse-s3 first "+base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("0123456789abcdef"), 2))+"\n"), 0o600)
+	if err := errors.Join(err, run("backup", "create", path), run("restore", "--dry-run", path)); err != nil {
+		t.Fatal(err)
+	}
+	if err := run("restore", "--dry-run", "--keyring", foreign, path); !strings.Contains(fmt.Sprint(err), "no key here opens it") {
+		t.Errorf("with another keyring: %v", err)
 	}
 }
 
