@@ -95,7 +95,7 @@ func (s *service) Apply(ctx context.Context, req *wire.ApplyRequest) (*wire.Appl
 		if p.ID != req.GetId() {
 			return &wire.ApplyReply{Stale: "the cluster has changed since it was made, or it was carried out"}, nil
 		}
-		epoch, err := sched.obeyOperator(ctx, s.record, "", fmt.Sprintf("%s is applied: %d positions in placement groups move to other disks", p.ID, p.Seats), func(m *state.Machine) error { return m.Give(p.Changes) })
+		epoch, err := sched.obeyOperator(ctx, s.record, "", fmt.Sprintf("%s is applied: %d positions in placement groups move to other disks", p.ID, p.Seats), func(m *state.Machine) error { return m.Give(v.m, p.Changes) })
 		if ashlar.Is(err, ashlar.Stale) {
 			return &wire.ApplyReply{Stale: "the cluster has changed since it was made"}, nil
 		}

@@ -58,7 +58,7 @@ func (c *crew) rebalance() {
 	c.t.Helper()
 	changes, err := Rebalance(c.m(), c.s.Places(), Pinned(c.m()))
 	c.must(err)
-	c.must(c.s.Give(changes))
+	c.must(c.s.Give(c.m(), changes))
 	c.pass(time.Second)
 }
 

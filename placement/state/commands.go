@@ -51,11 +51,11 @@ func (s *Machine) Drain(disks []topology.DiskNum, on bool) error {
 // gets the positions that are being filled, and those whose group or new disk has changed since.
 func (s *Machine) FollowDrain(seen *topology.Map, changes []layout.Change) {
 	m := s.Map()
-	if len(m.Groups) != len(seen.Groups) || !s.mayMoveData(s.ticked) {
+	if !s.mayMoveData(s.ticked) {
 		return
 	}
 	s.reassign(slices.DeleteFunc(slices.Clone(changes), func(c layout.Change) bool {
-		return !slices.Equal(m.Groups[c.Group].Disks, seen.Groups[c.Group].Disks) || s.pinned(c.Group, c.Position) ||
+		return !s.isAsSeen(seen, c.Group) || s.pinned(c.Group, c.Position) ||
 			!m.Live(c.To) || m.Disks[c.To].Drain || m.Disks[c.To].LastResort != seen.Disks[c.To].LastResort
 	}))
 }
@@ -92,9 +92,23 @@ func (s *Machine) ClearDisk(now time.Time, n topology.DiskNum) error {
 	return nil
 }
 
-// Give reassigns positions as planned on the map of an epoch. If one of them has moved since, or its
+// isAsSeen reports whether a group has the disks that it had in an earlier map, and none is about to get its position
+// back. Otherwise a change that was planned there could give one disk two positions of the group.
+func (s *Machine) isAsSeen(seen *topology.Map, g ashlar.GroupID) bool {
+	m := s.Map()
+	if len(m.Groups) != len(seen.Groups) || int(g) >= len(m.Groups) {
+		return false
+	}
+	group := &m.Groups[g]
+	returns := func(f topology.Fill) bool {
+		return f.Lost && m.Live(f.From) && !m.Disks[f.From].Drain && !slices.Contains(group.Disks, f.From)
+	}
+	return slices.Equal(group.Disks, seen.Groups[g].Disks) && !slices.ContainsFunc(group.Fills, returns)
+}
+
+// Give reassigns positions as planned on the map seen. If one of their groups has changed since, or a
 // new disk has become faulty, it is Stale and changes nothing.
-func (s *Machine) Give(changes []layout.Change) error {
+func (s *Machine) Give(seen *topology.Map, changes []layout.Change) error {
 	const op = "placement: apply"
 	if who := s.olderService(); who != "" {
 		return older(op, who)
@@ -104,7 +118,7 @@ func (s *Machine) Give(changes []layout.Change) error {
 	}
 	m := s.Map()
 	for _, c := range changes {
-		if int(c.Group) >= len(m.Groups) || c.Position >= len(m.Groups[c.Group].Disks) || int(c.To) >= len(m.Disks) ||
+		if !s.isAsSeen(seen, c.Group) || c.Position >= len(m.Groups[c.Group].Disks) || int(c.To) >= len(m.Disks) ||
 			m.Groups[c.Group].Disks[c.Position] != c.From || s.pinned(c.Group, c.Position) || !m.Live(c.To) || m.Disks[c.To].LastResort {
 			return ashlar.E(op, fmt.Sprintf("group %d", c.Group), ashlar.Stale, fmt.Errorf("the cluster has changed since the plan was made: make a new one"))
 		}

@@ -7,6 +7,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/health"
+	"ashlar/placement/layout"
 	"ashlar/placement/topology"
 )
 
@@ -107,5 +108,20 @@ func TestADrainFollowsItsPrediction(t *testing.T) {
 		if got := c.m().Groups[change.Group].Disks[change.Position]; (got == change.To) != (i > 0) || got == n {
 			t.Errorf("change %d, %+v: the position is on disk %d", i, change, got)
 		}
+	}
+}
+
+// Between a plan and its order, the disk that it has chosen gets another position of the group back.
+func TestAPlanGivesNoDiskASecondPositionOfAGroup(t *testing.T) {
+	c := newCrew(t)
+	_, n := c.m().DiskByID(ashlar.DiskID{2, 1})
+	g := slices.IndexFunc(c.m().Groups, func(g topology.Group) bool { return slices.Contains(g.Disks, n) })
+	other := (slices.Index(c.m().Groups[g].Disks, n) + 1) % len(c.m().Groups[g].Disks)
+	c.drain(1, 1, true)
+	seen := c.m().Clone()
+	changes := []layout.Change{{Group: ashlar.GroupID(g), Position: other, From: seen.Groups[g].Disks[other], To: n}}
+	c.drain(1, 1, false)
+	if err := c.s.Give(seen, changes); !ashlar.Is(err, ashlar.Stale) {
+		t.Errorf("the group is on %v: %v", c.m().Groups[g].Disks, err)
 	}
 }

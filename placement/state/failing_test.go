@@ -486,11 +486,11 @@ func TestAPlanForADiskThatHasBecomeFaultyIsStale(t *testing.T) {
 	c.beats[0].Disks[6].become(diskstate.Slow)
 	c.pass(time.Second)
 	c.says("DISK_SLOW", "-DISK_UNUSED")
-	if err := c.s.Give(changes); !ashlar.Is(err, ashlar.Stale) {
+	if err := c.s.Give(c.m(), changes); !ashlar.Is(err, ashlar.Stale) {
 		t.Errorf("the plan was applied: %v", err)
 	}
 	c.beats[0].Disks[6].become(diskstate.Healthy)
 	c.pass(time.Second)
 	c.says("DISK_UNUSED")
-	c.must(c.s.Give(changes))
+	c.must(c.s.Give(c.m(), changes))
 }

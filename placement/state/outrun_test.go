@@ -86,7 +86,7 @@ func TestAnOlderQuorumDoesNotOutrunTheSavedMap(t *testing.T) {
 		"nothing":      func(restoredRig) {},
 		"a pause":      func(r restoredRig) { r.s.SetMoves(0, true) },
 		"a revocation": func(r restoredRig) { r.s.Revoke(r.now, "gateway", "stolen") },
-		"a plan":       func(r restoredRig) { _ = r.s.Give([]layout.Change{{From: 0, To: 1}}) },
+		"a plan":       func(r restoredRig) { _ = r.s.Give(r.s.Map(), []layout.Change{{From: 0, To: 1}}) },
 		"a doubling":   func(r restoredRig) { _ = r.s.Double(2 * len(r.s.Map().Groups)) },
 		"a new class": func(r restoredRig) {
 			_ = r.s.SetClass(ClassChange{Name: "COLD", Create: true, AcceptLess: true}, func(*topology.Map) error { return nil })
