@@ -189,3 +189,8 @@ func (s *Store) Identity(b *Bucket) string {
 func (s *Store) EachBucket(ctx context.Context, fn func(*Access) error) error {
 	return s.catalog.EachBucket(ctx, func(b *catalog.Bucket) error { return fn(new(accessOf(b))) })
 }
+
+// EachIntactBucket is EachBucket, but skips the rows that cannot be decoded. No request can use those either.
+func (s *Store) EachIntactBucket(ctx context.Context, fn func(*Access) error) error {
+	return s.catalog.EachIntactBucket(ctx, func(b *catalog.Bucket) error { return fn(new(accessOf(b))) })
+}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 
+	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/store"
@@ -30,14 +31,39 @@ func ReviveOwners(ctx context.Context, rows meta.Store, report func(string)) err
 		return err
 	}
 	// The buckets are read second, so that an account which is deleted meanwhile stays so.
-	return store.New(rows, nil, nil, store.Options{}).EachBucket(ctx, func(b *store.Access) error {
+	return store.New(rows, nil, nil, store.Options{}).EachIntactBucket(ctx, func(b *store.Access) error {
 		id := account.IDOf(b.Owner)
 		if !deleted[id] {
 			return nil
 		}
 		delete(deleted, id)
+		switch err := c.finishPurge(ctx, id); {
+		case ashlar.Is(err, ashlar.Corrupt):
+			report(fmt.Sprintf("The account %s stays deleted although its bucket %s is back, because its users cannot all be removed: %v.", id, b.Name, err))
+			return nil
+		case err != nil:
+			return err
+		}
 		return c.commit(ctx, func(ch *change) (string, error) { return ch.revive(id, b.Name) })
 	})
+}
+
+var errNotDeleting = errors.New("the account is not being deleted")
+
+// finishPurge removes the identities that an interrupted deletion has left. They would work again after a resume.
+func (c *carrying) finishPurge(ctx context.Context, id string) error {
+	err := c.d.purgeAll(ctx, unaudited, (&Tenant{Id: id}).Account(), func(ch *change) error {
+		ch.local = true // as in commit
+		t := &Tenant{}
+		if _, err := ch.read(tenantRow(id), t); err != nil || t.State == Tenant_DELETING {
+			return err
+		}
+		return errNotDeleting
+	})
+	if errors.Is(err, errNotDeleting) {
+		return nil
+	}
+	return err
 }
 
 func (ch *change) revive(id, bucket string) (done string, err error) {

@@ -216,10 +216,8 @@ func (d *Directory) DeleteTenant(ctx context.Context, name string, checkEmpty fu
 	if err != nil {
 		return nil, err
 	}
-	for _, sort := range []byte{byte(User), byte(Group), byte(Role), sortPolicy, sortProvider, sortCounter} {
-		if err := d.purge(ctx, options, t.Account(), under(t.Account(), sort)); err != nil {
-			return nil, err
-		}
+	if err := d.purgeAll(ctx, options, t.Account(), func(*change) error { return nil }); err != nil {
+		return nil, err
 	}
 	return d.alterTenant(ctx, options, t.Id, Tenant_DELETING, func(ch *change, t *Tenant) error {
 		t.State = Tenant_DELETED
@@ -228,11 +226,24 @@ func (d *Directory) DeleteTenant(ctx context.Context, name string, checkEmpty fu
 	})
 }
 
+// purgeAll deletes the identities of an account. Each transaction starts with begin.
+func (d *Directory) purgeAll(ctx context.Context, options commitOptions, a *iam.Account, begin func(*change) error) error {
+	for _, sort := range []byte{byte(User), byte(Group), byte(Role), sortPolicy, sortProvider, sortCounter} {
+		if err := d.purge(ctx, options, a, under(a, sort), begin); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // purge deletes the rows under a prefix, and the access keys of the users among them.
-func (d *Directory) purge(ctx context.Context, options commitOptions, a *iam.Account, prefix []byte) (err error) {
+func (d *Directory) purge(ctx context.Context, options commitOptions, a *iam.Account, prefix []byte, begin func(*change) error) (err error) {
 	for page := (meta.ScanPage{Next: prefix}); page.Next != nil && err == nil; {
 		req := meta.ScanRequest{Start: page.Next, End: row.Successor(prefix), Limit: purgeRows}
 		err = d.changeWith(ctx, options, func(ch *change) (err error) {
+			if err := begin(ch); err != nil {
+				return err
+			}
 			page, err = d.scan(ch.ctx, req)
 			for _, r := range page.Rows {
 				if len(ch.txn.Puts) >= purgeKeys {

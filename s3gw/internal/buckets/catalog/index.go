@@ -67,10 +67,21 @@ func (c *Catalog) EachSource(ctx context.Context, destination string, fn func(*B
 
 // EachBucket calls fn for the buckets of all accounts.
 func (c *Catalog) EachBucket(ctx context.Context, fn func(*Bucket) error) error {
+	return c.eachBucket(ctx, false, fn)
+}
+
+// EachIntactBucket is EachBucket, but skips the rows that cannot be decoded.
+func (c *Catalog) EachIntactBucket(ctx context.Context, fn func(*Bucket) error) error {
+	return c.eachBucket(ctx, true, fn)
+}
+
+func (c *Catalog) eachBucket(ctx context.Context, skipDamaged bool, fn func(*Bucket) error) error {
 	for r, err := range c.DB.On(metadb.DirectoryShard).Rows(ctx, metadb.Under([]byte{row.KindBucket}, DirectoryScan)) {
 		var b *Bucket
 		if err == nil {
-			b, err = Decode(string(r.Key[1:]), &r)
+			if b, err = Decode(string(r.Key[1:]), &r); err != nil && skipDamaged {
+				continue
+			}
 		}
 		if err == nil && b.Exists() {
 			err = fn(b)
