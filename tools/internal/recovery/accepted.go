@@ -85,6 +85,7 @@ func (r *Report) include(earlier *Report) {
 	}
 	r.MapWritten = cmp.Or(r.MapWritten, earlier.MapWritten)
 	r.addRepaired(earlier.Mended)
+	r.addAccounts(earlier.Accounts)
 	for _, loss := range earlier.Losses {
 		loss = strings.TrimPrefix(loss, acceptedEarlier)
 		if !r.hasLoss(loss) {
@@ -119,7 +120,7 @@ func (r *Run) keepPlanned(f *Findings) error {
 
 // keepDone saves a result of newReport, unless it has nothing to tell.
 func (r *Run) keepDone(m *topology.Map, rep *Report) error {
-	if len(rep.Shards)+len(rep.Losses)+len(rep.Mended) == 0 {
+	if len(rep.Shards)+len(rep.Losses)+len(rep.Mended)+len(rep.Accounts) == 0 {
 		return nil
 	}
 	_, err := r.writeUnfinished(m, &accepted{Done: *rep})

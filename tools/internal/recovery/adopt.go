@@ -25,7 +25,6 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/backup"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
@@ -236,7 +235,7 @@ func (r *Run) reconcile(ctx context.Context, rows meta.Store, rep *Report) (err 
 	if err != nil {
 		return err
 	}
-	if err := directory.ReviveOwners(ctx, rows, func(done string) { r.say("%s", done) }); err != nil {
+	if err := r.reviveOwners(ctx, rows, rep); err != nil {
 		return err
 	}
 	if m.Stored&topology.StoresCompression != 0 {

@@ -19,7 +19,7 @@ import (
 
 func TestAReportIncludesEarlierSteps(t *testing.T) {
 	early, late := time.Unix(100, 0), time.Unix(200, 0)
-	earlier := &Report{Mended: []string{"a"}, Findings: Findings{
+	earlier := &Report{Mended: []string{"a"}, Accounts: []string{"lab is back"}, Findings: Findings{
 		DisksFound: 2, DisksMissing: []string{"d3"}, Warnings: []string{"warned"}, MapWritten: early,
 		Losses: []string{"both", "old", acceptedEarlier + "older"},
 		Shards: []Shard{{Shard: 0, Until: early}, {Shard: 1, Until: early, Exact: true}, {Shard: 2, Until: early, Damaged: true, Doubt: "some"}, {Shard: 3, Until: late}},
@@ -28,7 +28,7 @@ func TestAReportIncludesEarlierSteps(t *testing.T) {
 		Losses: []string{"both"},
 		Shards: []Shard{{Shard: 1, Until: late, Exact: true}, {Shard: 2, Until: late, Exact: true}, {Shard: 3, Until: early}},
 	}}
-	want := &Report{Mended: []string{"a", "b"}, Findings: earlier.Findings}
+	want := &Report{Mended: []string{"a", "b"}, Accounts: earlier.Accounts, Findings: earlier.Findings}
 	want.Losses = []string{"both", acceptedEarlier + "old", acceptedEarlier + "older"}
 	want.Shards = []Shard{earlier.Shards[0], {Shard: 1, Until: late, Exact: true}, earlier.Shards[2], {Shard: 3, Until: early}}
 	got.include(earlier)

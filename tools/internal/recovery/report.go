@@ -33,6 +33,8 @@ type Report struct {
 	Unnamed []string `json:"unnamed"`
 	// Mended are the buckets of which a shard lacked the latest state.
 	Mended []string `json:"buckets_mended"`
+	// Accounts say what became of each deleted account whose bucket is back.
+	Accounts []string `json:"accounts,omitempty"`
 
 	// The remaining fields are set by Run.Lead and Run.Explain.
 	Outcome Outcome `json:"outcome,omitempty"`
@@ -316,6 +318,9 @@ func (r *Report) renderMetadata(b *strings.Builder) {
 	}
 	for _, loss := range r.Losses {
 		fmt.Fprintf(b, "Loss: %s\n", loss)
+	}
+	for _, account := range r.Accounts {
+		fmt.Fprintln(b, account)
 	}
 	if n := len(r.Mended); n > 0 {
 		fmt.Fprintf(b, "A shard lacked the latest state of %d buckets, now corrected: %s. Set their lifecycle rules, quotas, change feeds and compression again.\n",
