@@ -34,11 +34,15 @@ func spreadsAsWell(m *topology.Map, id ashlar.StripeID, code ashlar.Code, handed
 // If the copy fails, the next look tries again.
 func (w *work) keepSpread(i int, from topology.Seat) topology.Seat {
 	miss, all := w.job.missed, w.job.set.handedOff
-	suits := func(at topology.Seat) bool { return spreadsAsWell(w.m, miss.Stripe, miss.Code, all.With(i, at.Disk)) }
+	staying := w.stayingBeside(i)
+	suits := func(at topology.Seat) bool {
+		return spreadsAsWell(w.m, miss.Stripe, miss.Code, all.With(i, at.Disk)) ||
+			spreadsAsWell(w.m, miss.Stripe, miss.Code, staying.With(i, at.Disk))
+	}
 	if miss.Stripe.IsJournal() || suits(from) {
 		return from
 	}
-	to, found := w.suitableDisk(i)
+	to, found := w.suitableDisk(i, staying)
 	if found {
 		w.q.find.Search(w.ctx, miss.Stripe, miss.Code.Pieces()) // another host may have made the copy
 	}
@@ -57,14 +61,33 @@ func (w *work) keepSpread(i int, from topology.Seat) topology.Seat {
 	return to
 }
 
+// stayingBeside returns the suitable handoff disks of the pieces other than i. The remaining pieces count at their
+// positions until they are copied too, because one copy cannot make up for two unsuitable disks.
+func (w *work) stayingBeside(i int) (staying locate.HandedOff) {
+	miss, others := w.job.missed, w.job.set.handedOff.Without(i)
+	if spreadsAsWell(w.m, miss.Stripe, miss.Code, others) {
+		return others
+	}
+	for other := range miss.Code.Pieces() {
+		if disk, found := others.Disk(other); found && spreadsAsWell(w.m, miss.Stripe, miss.Code, staying.With(other, disk)) {
+			staying = staying.With(other, disk)
+		}
+	}
+	return staying
+}
+
 // suitableDisk goes by the map alone, so that a stripe without one costs no reads.
-func (w *work) suitableDisk(i int) (topology.Seat, bool) {
+func (w *work) suitableDisk(i int, staying locate.HandedOff) (topology.Seat, bool) {
 	miss := w.job.missed
+	_, group := w.m.Group(miss.Stripe)
 	handoffs := locate.NewHandoffs(w.m, miss.Stripe, miss.Code)
 	for other := range miss.Code.Pieces() {
 		if at, known := w.knownHandoffDisk(other); known {
 			_, n := w.m.DiskByID(at.Disk)
 			handoffs.Holds(n, other)
+			if _, stays := staying.Disk(other); !stays && other < len(group.Disks) {
+				handoffs.Holds(group.Disks[other], other) // n stays taken
+			}
 		}
 	}
 	n, found := handoffs.InsteadOfFull(i)

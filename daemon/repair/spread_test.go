@@ -52,3 +52,33 @@ func TestAHandedOffPieceIsCopiedWhenAPositionMovesBesideIt(t *testing.T) {
 		})
 	}
 }
+
+// Pieces 4 and 5 are on disks 6 and 7, and positions 0 and 1 move to those.
+func TestTwoUnsuitableHandoffDisksDoNotBlockEachOther(t *testing.T) {
+	playOn(t, "ten disks", 10, func(t *testing.T, s *scene) {
+		s.cfg.Refers = rows(true, nil)
+		s.Store(s.x, 0, 1, 2, 3, 6, 7)
+		s.Edit(func(m *topology.Map) {
+			for _, n := range []int{0, 1, 4, 5} {
+				m.Disks[n].NearlyFull = true
+			}
+		})
+		s.open()
+		for _, i := range []int{4, 5} {
+			miss := s.owned(i)
+			miss.HandedOff = miss.HandedOff.With(4, s.Disks[6].ID).With(5, s.Disks[7].ID)
+			s.q.Take(miss)
+		}
+		sleep(time.Minute)
+		s.Store(s.x, 6, 7)
+		s.Edit(func(m *topology.Map) { m.Groups[0].Disks[0], m.Groups[0].Disks[1] = 6, 7 })
+		writes := len(s.Calls(memdisks.Append))
+		sleep(time.Hour)
+		writes = len(s.Calls(memdisks.Append)) - writes
+		got := slices.Sorted(slices.Values(slices.Concat(s.Holders(s.x.Key(4)), s.Holders(s.x.Key(5)))))
+		if !slices.Equal(got, []int{6, 7, 8, 9}) || writes != 2 {
+			t.Fatalf("after %d writes, the pieces are on %v", writes, got)
+		}
+		s.wantSurvives("in the end", 2)
+	})
+}
