@@ -103,6 +103,7 @@ func (r *restoring) preview(ctx context.Context, q *connect.Quorum) error {
 	bar := progress(r.cmd)
 	// r.run gets no Place here: the restore will have an empty quorum, and cannot take the key from this map.
 	run := &recovery.Run{Place: q.Client, Hosts: q.Hosts, Out: bar, DryRun: r.dryRun, UnlockBackup: r.run.BackupKey(ctx)}
+	run.CheckJournalKey = r.run.OpensJournal
 	if r.dryRun && !wantsJSON(r.cmd) {
 		run.Out = r.cmd.OutOrStdout()
 	}

@@ -65,6 +65,11 @@ func (r *Run) PreviewRestore(ctx context.Context, open func() (io.ReadCloser, er
 	if err != nil {
 		return Effect{}, err
 	}
+	if m := r.Place.Map(); m.HidesNames() && c.info.Map.NamesKey() == nil && r.CheckJournalKey != nil {
+		if err := r.CheckJournalKey(ctx, m); err != nil {
+			return Effect{}, err
+		}
+	}
 	st, err := r.Place.Status(ctx)
 	c.Uncounted = err != nil || st.Worst.NoMajority > 0
 	rows := r.cluster().Meta

@@ -72,6 +72,8 @@ type Run struct {
 	Command string
 	// UnlockBackup finds the key of an encrypted backup for RestoreBackup and PreviewRestore.
 	UnlockBackup backup.Unlock
+	// CheckJournalKey, if set, is called by PreviewRestore if the backup lacks the key to the journal of m.
+	CheckJournalKey func(ctx context.Context, m *topology.Map) error
 	// ApproveRestore, if set, can stop RestoreBackup before the restored rows serve. Previewed says that
 	// PreviewRestore has named the hidden versions already.
 	ApproveRestore func(Effect) error

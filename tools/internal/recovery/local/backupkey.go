@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"ashlar/daemon/meta/backup"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/keyring"
 	"ashlar/tools/dev"
 	"ashlar/tools/internal/cli/exit"
@@ -64,6 +65,25 @@ func (r *Recovery) findBackupKey(ctx context.Context, lock backup.Lock) ([]byte,
 	}
 	return nil, exit.Errorf(exit.Rejected, "%w, and no key here opens it. It is of cluster %q.\n%s%s%s",
 		backup.ErrLocked, lock.Name, own.VaultAdvice(), next, strings.Join(failures, ""))
+}
+
+// OpensJournal returns an error unless Restore will find a key to the journal of a running cluster, or needs none.
+func (r *Recovery) OpensJournal(ctx context.Context, m *topology.Map) error {
+	if r.AcceptMissingKeys {
+		return nil
+	}
+	if err := r.ReadNamedKeys(); err != nil {
+		return err
+	}
+	own := *r
+	_ = own.ownKeyring() // as in Restore
+	found, err := recovery.ParseKeys(m.Keys)
+	if found == nil || own.OpenNames(ctx, found.Sealed, own.Secret) != nil {
+		return err
+	}
+	return exit.Errorf(exit.Rejected, "nothing was changed, because the revocations since the backup are in the encrypted journal, and no key here opens it.\n"+
+		"%sName the cluster's keyring with --keyring, or a file with the present root secret with --secret-file. "+
+		"If it is lost, pass --accept-missing-keys, and repeat the revocations afterwards", own.VaultAdvice())
 }
 
 // NamesAKey reports whether the operator has named a keyring or a secret.

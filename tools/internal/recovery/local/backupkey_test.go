@@ -19,6 +19,8 @@ import (
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/transit"
 	"ashlar/s3gw/transit/transittest"
+	"ashlar/tools/dev"
+	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/internal/recovery"
 	"ashlar/tools/internal/rigs/clustertest"
 )
@@ -101,4 +103,39 @@ func TestABackupOpensWithOnlyTheKeyServer(t *testing.T) {
 	engine.Status.Store(http.StatusServiceUnavailable)
 	engine.Fails.Store(100)
 	wantLocked(engine.Words)
+}
+
+func TestThePreviewOfAnUnencryptedBackupNeedsTheKeyToTheJournal(t *testing.T) {
+	cfg := clustertest.Smallest(t)
+	c := clustertest.StartOne(t, cfg)
+	write := newServer(t)
+	q, err := connect.Target{Dir: cfg.Dir}.Dial(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer q.Close()
+	q.Follow(t.Context())
+	present, err := q.Wait(t.Context(), (*topology.Map).HidesNames)
+	if err != nil {
+		t.Fatal(err)
+	}
+	earlier := present.Clone()
+	earlier.Keys, earlier.Stored = topology.DiskKeys{}, earlier.Stored&^topology.StoresHiddenNames
+	var stream bytes.Buffer
+	if _, err := backup.Create(t.Context(), backup.Cluster{Maps: func() *topology.Map { return earlier }, Dial: c.Registry().Shards}, &stream); err != nil {
+		t.Fatal(err)
+	}
+	for name, r := range map[string]*Recovery{
+		"no key":       {},
+		"wrong key":    {SecretFile: write("wrong", "another secret")},
+		"keyring":      {KeyringFile: dev.KeyringOf(cfg.Dir)},
+		"own secret":   {Target: q.Target},
+		"with consent": {Run: recovery.Run{AcceptMissingKeys: true}},
+	} {
+		run := &recovery.Run{Place: q.Client, Hosts: c.Registry(), Out: io.Discard, CheckJournalKey: r.OpensJournal}
+		_, err := run.PreviewRestore(t.Context(), func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(stream.Bytes())), nil })
+		if locked := strings.HasSuffix(name, " key"); (err != nil) != locked || locked && !strings.Contains(err.Error(), "encrypted journal") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
 }
