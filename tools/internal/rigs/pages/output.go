@@ -98,8 +98,8 @@ var variable = []*regexp.Regexp{
 	regexp.MustCompile(`ago on \d+ of`),
 }
 
-// optional matches the ends of status lines that come and go.
-var optional = regexp.MustCompile(`; # more after compaction$|, (?:once|until) .* repaired$|; running at full speed on \d+ disks?$`)
+// optional matches the ends of lines that come and go. A drain shows a second size only if the two are rounded differently.
+var optional = regexp.MustCompile(`; # more after compaction$|, (?:once|until) .* repaired$|; running at full speed on \d+ disks?$|, then #$`)
 
 // mask returns a line without what differs between runs, and without the spaces that align columns.
 func mask(line string) string {

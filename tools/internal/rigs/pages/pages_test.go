@@ -31,6 +31,8 @@ func TestOnlyWhatVariesIsMasked(t *testing.T) {
 		{"HEALTHY · epoch 9 · 6.1 MiB  at 127.0.0.1:2280", "HEALTHY · epoch 12 · 900 B at 127.0.0.1:31000", true},
 		{"backup 4344c6b9ba31 as of 2026-12-26T18:57:48Z, 7s old", "backup 07ecf6b1742e as of 2027-01-02T03:04:05Z, 1m2s old", true},
 		{"Reading.", "Reading.\n  1 of 15 devices read", true},
+		{"usable 5.7 GiB", "usable 6.8 GiB, then 6.7 GiB", true},
+		{"survives 2 disks", "survives 2 disks, then 1 disk", false},
 		{"HEALTHY", "DEGRADED", false},
 		{"any 2 disks", "any 1 disks", false},
 		{"erasure code 4+2", "erasure code 8+4", false},
