@@ -3,12 +3,15 @@
 package moves
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/smithy-go"
 	"golang.org/x/sync/errgroup"
 
 	"ashlar"
@@ -71,7 +74,7 @@ type filler struct {
 	accepted atomic.Int64
 }
 
-// put writes so many more bytes, unless a PUT is rejected with 503 before.
+// put writes so many more bytes, unless a PUT is rejected with SlowDown before.
 func (f *filler) put(bytes int64) (full bool) {
 	group, rejected := errgroup.WithContext(f.t.Context())
 	group.SetLimit(max(2, min(32, ashlar.MiB/f.sizes[len(f.sizes)-1])))
@@ -81,7 +84,12 @@ func (f *filler) put(bytes int64) (full bool) {
 		group.Go(func() error {
 			ctx, done := clustertest.Bounded(f.t, clustertest.RequestBound, "PUT "+key)
 			defer done()
-			err := clustertest.Put(ctx, f.client, clustertest.Object{Key: key, Seq: 1, Body: clustertest.Content(3, key, 1, size)})
+			object := clustertest.Object{Key: key, Seq: 1, Body: clustertest.Content(3, key, 1, size)}
+			err := clustertest.Put(ctx, f.client, object)
+			// On a busy machine, hosts can miss their heartbeats for a moment. That is not a full store.
+			for hasCode(err, "ServiceUnavailable") && ashlar.Sleep(ctx, time.Second) == nil {
+				err = clustertest.Put(ctx, f.client, object)
+			}
 			if err == nil {
 				f.accepted.Add(int64(size))
 			}
@@ -89,8 +97,13 @@ func (f *filler) put(bytes int64) (full bool) {
 		})
 	}
 	err := group.Wait()
-	if err != nil && clustertest.HTTPStatus(err) != 503 {
+	if err != nil && !hasCode(err, "SlowDown") {
 		f.t.Fatal(err)
 	}
 	return err != nil
+}
+
+func hasCode(err error, code string) bool {
+	e, ok := errors.AsType[smithy.APIError](err)
+	return ok && e.ErrorCode() == code
 }
