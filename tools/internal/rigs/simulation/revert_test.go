@@ -169,20 +169,29 @@ func (h *histories) revertAmongEvents(keys int) {
 	ctx, kill := context.WithCancel(h.ctx)
 	defer kill()
 	var crash sync.WaitGroup
-	h.lead(ctx, &recovery.Run{AcceptDataLoss: true}, sync.OnceFunc(func() {
+	interfere := func() {
 		must(trash.EndGrace(h.ctx, h.rows, 0, time.Now().Add(time.Hour)))
 		h.write("key", 1)
 		_, err := h.s3.DeleteObject(h.ctx, bucket, "key1", "", account, store.Conditions{})
 		must(err)
 		h.want["key1"] = ""
 		h.wait(10 * time.Second)
-		crash.Go(func() {
-			time.Sleep(150 * time.Millisecond)
-			h.power(h.hosts[0], 1)
-			time.Sleep(time.Second)
-			kill()
-		})
-	}))
+	}
+	begun := 0
+	h.lead(ctx, &recovery.Run{AcceptDataLoss: true}, func() {
+		begun++
+		switch begun {
+		case 1:
+			interfere()
+		case 4: // one key has returned, and others are left
+			crash.Go(func() {
+				time.Sleep(5 * time.Millisecond)
+				h.power(h.hosts[0], 1)
+				time.Sleep(time.Second)
+				kill()
+			})
+		}
+	})
 	crash.Wait()
 	h.wait(20 * time.Second)
 	h.lead(h.ctx, &recovery.Run{AcceptDataLoss: true}, func() { h.t.Error("a key is changed while a host is offline") })
