@@ -187,10 +187,15 @@ func (s *Store) Identity(b *Bucket) string {
 
 // EachBucket calls fn for the buckets of all accounts.
 func (s *Store) EachBucket(ctx context.Context, fn func(*Access) error) error {
-	return s.catalog.EachBucket(ctx, func(b *catalog.Bucket) error { return fn(new(accessOf(b))) })
+	return s.catalog.EachBucket(ctx, asAccess(fn))
 }
 
 // EachIntactBucket is EachBucket, but skips the rows that cannot be decoded. No request can use those either.
 func (s *Store) EachIntactBucket(ctx context.Context, fn func(*Access) error) error {
-	return s.catalog.EachIntactBucket(ctx, func(b *catalog.Bucket) error { return fn(new(accessOf(b))) })
+	return s.catalog.EachIntactBucket(ctx, asAccess(fn))
+}
+
+// asAccess adapts fn to the catalog's buckets.
+func asAccess(fn func(*Access) error) func(*catalog.Bucket) error {
+	return func(b *catalog.Bucket) error { return fn(new(accessOf(b))) }
 }
