@@ -10,6 +10,8 @@ import (
 	"slices"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/buffer"
@@ -111,4 +113,24 @@ func TestBodyOutlivesItsConnection(t *testing.T) {
 			}
 		})
 	}
+}
+
+// pause is an empty body that takes its time.
+type pause time.Duration
+
+func (p pause) Read([]byte) (int, error) {
+	time.Sleep(time.Duration(p))
+	return 0, io.EOF
+}
+
+func TestHostIsToldOfASlowBeginning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for took, slow := range map[time.Duration]bool{time.Second / 2: false, 2 * time.Second: true} {
+			s, hosts := router(sixHosts(), "")
+			body := io.MultiReader(pause(took), bytes.NewReader(noise(2*replayMax)))
+			if _, err := s.WriteStripes(t.Context(), wire.WriteRequest{Bytes: 2 * replayMax}, body); err != nil || hosts[1].pace.Slow != slow {
+				t.Errorf("after %v: %+v, %v", took, hosts[1].pace, err)
+			}
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"time"
 
 	"ashlar"
 	"ashlar/daemon/buffer"
@@ -147,7 +148,9 @@ func (s *Stripes) WriteStripes(ctx context.Context, req wire.WriteRequest, body 
 	if short {
 		want = int(req.Bytes) + 1 // one byte more than announced, to see the body's end and its verdict
 	}
+	began := time.Now()
 	n, end := fill(begin[:want], body)
+	req.Pace.Slow = !short && time.Since(began) > time.Second
 	if end != nil && end != io.EOF {
 		return ext, end
 	}

@@ -24,10 +24,11 @@ type coordinator struct {
 	reads int64
 	got   []byte
 	calls int
+	pace  wire.Pace
 }
 
-func (c *coordinator) WriteStripes(_ context.Context, _ wire.WriteRequest, body io.Reader) (ashlar.Extent, error) {
-	c.calls++
+func (c *coordinator) WriteStripes(_ context.Context, req wire.WriteRequest, body io.Reader) (ashlar.Extent, error) {
+	c.calls, c.pace = c.calls+1, req.Pace
 	if c.err != nil {
 		io.CopyN(io.Discard, body, c.reads)
 		return ashlar.Extent{}, c.err

@@ -1,83 +1,129 @@
 package stripe
 
 // How slow uploads share the memory. A body holds that of a whole stripe while it arrives, so ten uploads
-// over one office line would keep all others waiting for minutes. Half of the memory goes to any upload.
-// Beyond that, a body must show that it is fast, and otherwise gets short stripes.
+// over one office line would keep all others waiting for minutes. Therefore the bodies that are not known
+// to be fast may together hold only two thirds of the memory for writing, their slow share:
+//
+//	up to a third       any body, with the usual stripes and without a trial (trial.go)
+//	up to half          slow bodies, with stripes of narrowBytes
+//	up to two thirds    slow bodies, with stripes of a quarter of that
+//
+// Beyond that, slow bodies take turns stripe by stripe, and their buckets alternate. Fast ones do not wait there.
 
 import (
-	"sync"
-	"time"
+	"context"
 
 	"ashlar"
+	"ashlar/daemon/buffer"
 	"ashlar/daemon/wire"
 )
 
-const (
-	// A body is fast if it brings trialBytes within trialTime.
-	trialBytes, trialTime = 512 * ashlar.KiB, time.Second
-	// trialsMax bounds the buffers of trials. They are not leased, because a body that has waited for
-	// one would arrive in a burst.
-	trialsMax = 64
-	// narrowBytes is the stripe size of a slow body. It is a quarter of that when the memory is nearly used up.
-	narrowBytes = ashlar.MiB
-)
+// narrowBytes is the stripe size of a slow body.
+const narrowBytes = ashlar.MiB
 
-var trialBuffers = sync.Pool{New: func() any { return new([trialBytes]byte) }}
+// newSlowShare returns a share that only counts: its holders also lease the memory itself.
+func newSlowShare(m *Memory) *buffer.Share {
+	if m == nil || m.Write == nil { // a Reader
+		return nil
+	}
+	return buffer.NewPool().Share(m.Write.Budget() * 2 / 3)
+}
 
 // fitSpeed chooses the stripe size before the first stripe. The caller runs done when the body has ended.
-func (u *upload) fitSpeed() (done func()) {
-	if u.direct != nil || u.short() || u.memory.Used()+u.stripeMemory() <= u.memory.Budget()/2 {
+func (u *upload) fitSpeed(ctx context.Context) (done func()) {
+	if brief := u.req.Bytes >= 0 && u.req.Bytes <= wire.BriefBytesMax; brief || u.direct != nil {
 		u.receiving.patient = true
 		return func() {}
 	}
 	all := &u.c.uploads
-	if all.trials.Add(1) > trialsMax {
-		all.trials.Add(-1)
-		if all.slow.Load() > 0 {
-			u.narrow()
-		}
-		return func() {}
+	if lease := all.admitUntested(u.stripeMemory()); lease != nil {
+		u.receiving.patient = true
+		return lease.Close
 	}
-	buf := trialBuffers.Get().(*[trialBytes]byte)
-	release := sync.OnceFunc(func() {
-		trialBuffers.Put(buf)
-		all.trials.Add(-1)
-	})
-	if u.body.readAhead(buf[:], release) {
-		return release
+	bucket := all.join(u.req.Bucket)
+	t := &trial{all: all, bucket: bucket}
+	if !t.run(ctx, u.req.Pace, u.body) {
+		u.narrow()
+		u.slowIn, u.receiving.patient = bucket, true
 	}
-	u.narrow()
-	all.slow.Add(1)
 	return func() {
-		release()
-		all.slow.Add(-1)
+		u.receiving.end()
+		t.release()
+		all.leave(u.req.Bucket)
 	}
 }
 
-// short reports whether the upload's stripes are short anyway, or it is a small object.
-func (u *upload) short() bool {
-	longest := int64(u.gatherBytes())
-	small := longest <= int64(u.ext.SmallMax) && u.ext.SmallMax < u.ext.StripeBytes
-	return small || longest <= int64(u.req.WithTags(narrowBytes))
+// admitUntested returns a part of the slow share for an entire upload, or nil.
+func (s *uploads) admitUntested(bytes int64) *buffer.Lease {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.slow.Used()+bytes > s.slow.Budget()/2 {
+		return nil
+	}
+	return s.slow.TryLease(bytes)
 }
 
+// narrow shortens the stripes, unless they are short anyway or it is a small object.
 func (u *upload) narrow() {
-	size := uint64(narrowBytes)
-	if u.memory.Contended() || u.memory.Used() > u.memory.Budget()*3/4 {
+	size, slow := uint64(narrowBytes), u.c.uploads.slow
+	if slow.Contended() || slow.Used() > slow.Budget()*3/4 {
 		size /= 4
 	}
-	u.shorten(uint32(u.req.WithTags(size)))
-	u.receiving.patient = true
+	longest, stripeBytes := int64(u.gatherBytes()), u.req.WithTags(size)
+	small := longest <= int64(u.ext.SmallMax) && u.ext.SmallMax < u.ext.StripeBytes
+	if !small && longest > int64(stripeBytes) {
+		u.shorten(uint32(stripeBytes))
+	}
 }
 
-// readAhead reads into buf for about trialTime, and reports whether that has filled it or ended the body.
-// Later reads get those bytes first, and then call release.
-func (s *source) readAhead(buf []byte, release func()) (fast bool) {
-	began, got := time.Now(), 0
-	for got < len(buf) && s.err == nil && time.Since(began) < trialTime {
-		n, _ := s.fill(buf[got:min(got+wire.BriefBytesMax, len(buf))]) // s keeps the error
-		got += n
+// awaitTurn waits until a slow body may hold so many bytes for one stripe. It returns nil for other bodies.
+func (u *upload) awaitTurn(ctx context.Context, bytes int64) (*buffer.Lease, error) {
+	if u.slowIn == nil {
+		return nil, nil
 	}
-	s.ahead, s.release = buf[:got], release
-	return got == len(buf) || s.err != nil
+	select {
+	case u.slowIn.next <- struct{}{}:
+		defer func() { <-u.slowIn.next }()
+	case <-ctx.Done():
+		return nil, ashlar.E("stripe: write", "", ashlar.Busy, context.Cause(ctx))
+	}
+	slow := u.c.uploads.slow
+	// Untested bodies may keep the other half for hours.
+	return u.c.leaseOrHurry(ctx, slow, min(bytes, slow.Budget()/2))
+}
+
+// bucketUploads are the uploads to one bucket that need a trial. A host does not know accounts, so it keeps
+// buckets from crowding each other out.
+type bucketUploads struct {
+	// next is held by the one upload of the bucket that waits for the slow share.
+	next chan struct{}
+
+	// Under uploads.mu:
+	count int
+	// trialBytes is what their trials hold, and fastBytes the part of it for bodies that were fast.
+	trialBytes, fastBytes int64
+}
+
+func (s *uploads) join(id ashlar.BucketID) *bucketUploads {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.buckets == nil {
+		s.buckets = map[ashlar.BucketID]*bucketUploads{}
+	}
+	b := s.buckets[id]
+	if b == nil {
+		b = &bucketUploads{next: make(chan struct{}, 1)}
+		s.buckets[id] = b
+	}
+	b.count++
+	return b
+}
+
+func (s *uploads) leave(id ashlar.BucketID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.buckets[id].count--
+	if s.buckets[id].count == 0 {
+		delete(s.buckets, id)
+	}
 }

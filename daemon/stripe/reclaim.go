@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/buffer"
 )
 
 const (
@@ -107,6 +108,8 @@ const (
 	compressedPatience = 16
 	// So does a body whose memory others can do without (narrow.go).
 	narrowPatience = 16
+	// A body is not to blame for its rate limit. It need only bring its share, if so many bodies divide that.
+	bodiesPerLimit = 64
 )
 
 // errCrawls is Busy: the client may send its body again, preferably faster.
@@ -119,6 +122,9 @@ type receiving struct {
 	bytes atomic.Int64
 
 	compressed, patient bool
+	limit               int64 // wire.Pace.LimitBytesPerSecond
+
+	turn *buffer.Lease // of the slow share, for this stripe; only the upload's goroutine uses it
 }
 
 func (r *receiving) begin(now time.Time) {
@@ -126,7 +132,12 @@ func (r *receiving) begin(now time.Time) {
 	r.since.Store(now.UnixNano())
 }
 
-func (r *receiving) end() { r.since.Store(0) }
+func (r *receiving) end() {
+	r.since.Store(0)
+	if r.turn != nil {
+		r.turn.Close()
+	}
+}
 
 // crawls reports whether the body holds memory and hardly moves.
 func (r *receiving) crawls(now time.Time) bool {
@@ -138,18 +149,25 @@ func (r *receiving) crawls(now time.Time) bool {
 	if r.compressed {
 		took /= compressedPatience
 	}
+	patience := int64(1)
 	if r.patient {
-		took /= narrowPatience
+		patience = narrowPatience
 	}
+	if r.limit > 0 {
+		patience = max(patience, bodiesPerLimit*crawlBytesPerSecond/r.limit)
+	}
+	took /= time.Duration(patience)
 	return took > crawlAfter && float64(r.bytes.Load()) < took.Seconds()*crawlBytesPerSecond
 }
 
 // uploads are the writes under way; true marks one that was given up.
 type uploads struct {
-	mu  sync.Mutex
-	all map[*upload]bool
-	// trials counts the buffers of trials, and slow the uploads that have failed theirs.
-	trials, slow atomic.Int64
+	slow *buffer.Share // see narrow.go
+
+	mu         sync.Mutex
+	all        map[*upload]bool
+	buckets    map[ashlar.BucketID]*bucketUploads
+	trialBytes int64 // what all trials hold
 }
 
 func (s *uploads) add(u *upload) {
@@ -170,13 +188,22 @@ func (s *uploads) remove(u *upload) (givenUp bool) {
 	return givenUp
 }
 
-// hurry gives up the bodies that crawl, for as long as somebody waits for memory.
-func (c *Coordinator) hurry(ctx context.Context) {
+// leaseOrHurry waits for a lease, and after a while takes it from bodies that crawl.
+func (c *Coordinator) leaseOrHurry(ctx context.Context, share *buffer.Share, bytes int64) (*buffer.Lease, error) {
+	waiting, got := context.WithCancel(ctx)
+	defer got()
+	timer := time.AfterFunc(reclaimAfter, func() { c.hurry(waiting, share == c.uploads.slow) }) // ends with waiting
+	defer timer.Stop()
+	return share.Lease(ctx, bytes)
+}
+
+// hurry gives up the bodies that crawl, for as long as somebody waits for memory. Only patient ones hold the slow share.
+func (c *Coordinator) hurry(ctx context.Context, forSlowShare bool) {
 	for ctx.Err() == nil {
 		c.uploads.mu.Lock()
 		now := time.Now()
 		for u, givenUp := range c.uploads.all {
-			if !givenUp && u.interrupt != nil && u.receiving.crawls(now) {
+			if !givenUp && u.interrupt != nil && (u.receiving.patient || !forSlowShare) && u.receiving.crawls(now) {
 				c.uploads.all[u] = true
 				u.interrupt.Interrupt()
 			}

@@ -24,8 +24,8 @@ type source struct {
 	next   [1]byte // the byte that more has read
 	peeked bool
 
-	ahead   []byte // what is left of readAhead
-	release func() // of its buffer
+	ahead   [][]byte // what is left of the trial
+	release func()   // of its chunks
 }
 
 // more reports whether the body has another byte. The error is the body's own, never io.EOF.
@@ -44,11 +44,15 @@ func (s *source) fill(dst []byte) (int, error) {
 	if s.peeked && len(dst) > 0 {
 		dst[0], got, s.peeked = s.next[0], 1, false
 	}
-	if len(s.ahead) > 0 {
-		n := copy(dst[got:], s.ahead)
-		got, s.ahead = got+n, s.ahead[n:]
+	for len(s.ahead) > 0 && got < len(dst) {
+		n := copy(dst[got:], s.ahead[0])
+		got, s.ahead[0] = got+n, s.ahead[0][n:]
 		s.got.Add(int64(n))
+		if len(s.ahead[0]) == 0 {
+			s.ahead = s.ahead[1:]
+		}
 		if len(s.ahead) == 0 {
+			s.ahead = nil
 			s.release()
 		}
 	}

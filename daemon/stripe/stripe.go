@@ -33,7 +33,7 @@
 // under a write lease, and then takes it from a source whose writer still waits):
 //
 //	write    held while a body is read, so while a reader feeds it; a slow body gets short
-//	         stripes (narrow.go), and one that hardly moves loses it if others wait
+//	         stripes and first waits its turn (narrow.go); one that hardly moves loses it if others wait
 //	read     taken before the first byte; while others wait, a stream gives it up between
 //	         windows and queues again holding nothing (admit.go), and loses it if nobody takes
 //	         its bytes (reclaim.go)
@@ -225,6 +225,7 @@ func New(cfg Config) *Coordinator {
 	return &Coordinator{
 		cfg: cfg, ctx: ctx, stop: stop, sweep: make(chan struct{}, sweepsMax), late: newLateness(), slow: newSlowness(time.Now),
 		find: locate.NewFinder(cfg.Maps, cfg.Dial), cache: newCache(cfg.Cache, time.Now),
+		uploads: uploads{slow: newSlowShare(cfg.Memory)},
 		batches: batches{queued: map[batchKey][]queuedDelete{}}, calls: workers.New(ctx),
 	}
 }

@@ -128,7 +128,7 @@ func TestABodyThatHasArrivedDoesNotCrawl(t *testing.T) {
 			})
 			others, stop := context.WithTimeout(t.Context(), 3*crawlAfter)
 			defer stop()
-			go r.c.hurry(others)
+			go r.c.hurry(others, false)
 			body := watchedBody{bytes.NewReader(make([]byte, 3*128)), make(chan struct{})}
 			_, err := r.write(announced, wire.AckAll, body)
 			select {

@@ -62,6 +62,7 @@ func (c *Coordinator) newUpload(ctx context.Context, m *topology.Map, class topo
 	}
 	u.body = &source{r: body, got: &u.receiving.bytes}
 	u.receiving.compressed = req.Bytes < 0 && req.Expected > 0
+	u.receiving.limit = req.Pace.LimitBytesPerSecond
 	u.interrupt, _ = body.(wire.Interrupter)
 	if req.Bytes >= 0 {
 		u.setLength(uint64(req.Bytes))
@@ -74,7 +75,7 @@ func (u *upload) run(ctx context.Context) (_ ashlar.Extent, err error) {
 	const op = "stripe: write"
 	ctx, cancel := context.WithTimeoutCause(ctx, UploadMax, errTooLong)
 	defer cancel()
-	defer u.fitSpeed()()
+	defer u.fitSpeed(ctx)()
 	u.c.uploads.add(u)
 	if u.req.Bytes >= 0 {
 		err = u.known(ctx)
@@ -127,6 +128,7 @@ type upload struct {
 	memory    *buffer.Share
 	interrupt wire.Interrupter // of the body; nil if it has none
 	receiving receiving
+	slowIn    *bucketUploads // nil unless the body was found to be slow
 
 	flights []*flight // all that were started, in order
 	settled int       // flights[:settled] have their quorum
@@ -218,16 +220,14 @@ func (u *upload) stripe(ctx context.Context, s ashlar.Stripe, from *source) erro
 }
 
 // lease waits for a place among the stripes under way, then for memory.
-func (u *upload) lease(ctx context.Context, bytes int64) (*buffer.Lease, error) {
+func (u *upload) lease(ctx context.Context, bytes int64) (lease *buffer.Lease, err error) {
 	if err := u.settle(ctx, flightsMax-1); err != nil {
 		return nil, err
 	}
-	waiting, got := context.WithCancel(ctx)
-	defer got()
-	timer := time.AfterFunc(reclaimAfter, func() { u.c.hurry(waiting) }) // ends with waiting
-	defer timer.Stop()
 	tell := u.rec.Begin(wire.Step{Kind: wire.StepMemory, Host: u.c.cfg.Local})
-	lease, err := u.memory.Lease(ctx, bytes)
+	if u.receiving.turn, err = u.awaitTurn(ctx, bytes); err == nil {
+		lease, err = u.c.leaseOrHurry(ctx, u.memory, bytes)
+	}
 	tell.End(err)
 	if err == nil {
 		u.receiving.begin(time.Now())

@@ -147,6 +147,12 @@ func setWriteOptions(h http.Header, req WriteRequest) {
 	if req.Expected > 0 {
 		h.Set(expectedHeader, strconv.FormatInt(req.Expected, 10))
 	}
+	if limit := req.Pace.LimitBytesPerSecond; limit > 0 {
+		h.Set(limitHeader, strconv.FormatInt(limit, 10))
+	}
+	if req.Pace.Slow {
+		h.Set(slowHeader, "1")
+	}
 	if req.TagBytes != 0 {
 		h.Set(tagsHeader, strconv.Itoa(int(req.TagBytes)))
 	}

@@ -273,6 +273,10 @@ func getWriteOptions(h http.Header, req *WriteRequest) (err error) {
 	if n, err := strconv.ParseInt(h.Get(expectedHeader), 10, 64); err == nil {
 		req.Expected = n
 	}
+	if n, err := strconv.ParseInt(h.Get(limitHeader), 10, 64); err == nil {
+		req.Pace.LimitBytesPerSecond = n
+	}
+	req.Pace.Slow = h.Get(slowHeader) != ""
 	req.NoHandoff = h.Get(noHandoffHeader) != ""
 	req.Class, err = url.QueryUnescape(h.Get(storageClassHeader))
 	return err

@@ -247,7 +247,7 @@ func TestBodiesTravel(t *testing.T) {
 			var err error
 			req := WriteRequest{Bucket: ashlar.BucketID{1}, Key: "k\n\x00", Part: 3, Bytes: announced, Epoch: 8, Ack: Ack(n % 3), TagBytes: uint8(n % 2 * 16)}
 			if announced < 0 {
-				req.Expected = int64(n)
+				req.Expected, req.Pace = int64(n), Pace{LimitBytesPerSecond: int64(n), Slow: n%2 == 0}
 			}
 			ext, err = c.WriteStripes(t.Context(), req, dribble{bytes.NewReader(data)})
 			if err != nil || ext != anExtent(uint64(n)) || r.write != req || !bytes.Equal(r.body, data) {

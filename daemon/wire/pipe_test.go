@@ -192,7 +192,7 @@ func TestShortCallsShareAPipe(t *testing.T) {
 }
 
 func TestWriteRequestTravelsWholeThroughAPipe(t *testing.T) {
-	if n := reflect.TypeFor[WriteRequest]().NumField(); n != 10 { // Expected is left out; see writeOptions
+	if n := reflect.TypeFor[WriteRequest]().NumField(); n != 11 { // Expected and Pace are left out; see writeOptions
 		t.Errorf("WriteRequest has %d fields: writeOptions needs a new packet type for more", n)
 	}
 }

@@ -14,6 +14,9 @@ const noHandoffHeader = "Ashlar-No-Handoff"
 // chooses the code by the body's length alone. The extent says how it did.
 const expectedHeader = "Ashlar-Expected-Bytes"
 
+// limitHeader and slowHeader carry WriteRequest.Pace. A host that does not know them measures the speed itself.
+const limitHeader, slowHeader = "Ashlar-Rate-Limit", "Ashlar-Slow"
+
 // TagInterval is the length of content to which encryption adds one tag.
 const TagInterval = 64 << 10
 

@@ -108,6 +108,15 @@ type WriteRequest struct {
 	Class string
 	// NoHandoff: only pieces at their own positions count, and no handoff disk gets one.
 	NoHandoff bool
+	Pace      Pace
+}
+
+// Pace is what the sender knows of a body's speed. It guides the choice of the stripe size while memory is short.
+type Pace struct {
+	// LimitBytesPerSecond, if positive, is a rate limit that the body may share with others.
+	LimitBytesPerSecond int64
+	// Slow says that its first BriefBytesMax took over a second.
+	Slow bool
 }
 
 // BytesMax returns the most that the body may hold, or -1 if there is no limit. A body may exceed
