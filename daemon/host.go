@@ -23,6 +23,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -64,6 +65,8 @@ const (
 	waitLogEvery = 10 * time.Second
 	// stopTimeout bounds a clean stop: handing leaderships over, settling pieces.
 	stopTimeout = 20 * time.Second
+	// journalArrivalsBytes is for pieces of the journal between the network and the disks.
+	journalArrivalsBytes = 16 * ashlar.MiB
 )
 
 // Options are what a process gives to the hosts that it runs.
@@ -137,6 +140,7 @@ type Host struct {
 	link      *replica.Link
 	arrivals  *buffer.Share // pieces between the network and the disks
 	relays    *buffer.Share // pieces that a gateway sends to another host through this one
+	journaled *buffer.Share // arriving pieces of the journal
 	servers   []io.Closer
 
 	lastBeat atomic.Pointer[time.Time]        // on the monotonic clock, which nobody sets
@@ -459,7 +463,7 @@ func reportShards(r *placement.Report, shards *replica.Host) {
 func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.Share) (err error) {
 	memory := stripe.NewMemory(pool, h.cfg.BufferBytes/2)
 	arrivalsBytes, cacheBytes := h.cfg.arrivalsAndCache()
-	h.arrivals, h.relays = pool.Share(arrivalsBytes), memory.Write
+	h.arrivals, h.relays, h.journaled = pool.Share(arrivalsBytes), memory.Write, pool.Share(journalArrivalsBytes)
 	repairs, err := repair.Open(repair.Config{
 		Dir: filepath.Join(h.cfg.Dir, "repair"), Maps: h.place.Map, Dial: h.disksOf,
 		Memory: rebuild, Busy: h.busy, Refers: h.refers(), Owner: h.ownerOf(), MayFree: h.mayFree, ReplaceJournal: h.replaceJournal,
@@ -586,8 +590,9 @@ func (h *Host) listen(run context.Context, identity *secure.Identity) error {
 		return ashlar.E("daemon: listen-rpc", h.cfg.ListenRPC, ashlar.Unavailable, err)
 	}
 	pipes := wire.NewPipeServer(h)
-	httpServer := wire.NewBytesServer(wire.BytesConfig{Pieces: h, Stripes: h, Memory: h.arrivals, Relays: h.relays, Pipes: pipes})
-	grpcServer := grpc.NewServer(append(wire.ShardsServerOptions(), identity.LocalServerOptions(wire.ShardsRules)...)...)
+	httpServer := wire.NewBytesServer(wire.BytesConfig{Pieces: h, Stripes: h, Memory: h.arrivals, Relays: h.relays, Journal: h.journaled, Pipes: pipes})
+	grpcServer := grpc.NewServer(slices.Concat(
+		wire.ShardsServerOptions(), identity.LocalServerOptions(wire.ShardsRules), wire.NewCallMemory(callBytes()).ServerOptions())...)
 	wire.RegisterShards(grpcServer, h)
 	h.servers = []io.Closer{httpServer, pipes, stopper(grpcServer.Stop)}
 	h.serveLocal(run, identity, h.cfg.Listen, httpServer.Serve)

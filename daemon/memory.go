@@ -23,6 +23,9 @@ func BufferBytes(configured int64, disks int) int64 {
 	return cmp.Or(configured, hostmem.Buffers(os.DirFS("/"), disks, BufferBytesDefault))
 }
 
+// callBytes returns what the metadata calls that a daemon serves may hold.
+func callBytes() int64 { return hostmem.Calls(os.DirFS("/")) }
+
 // HeapBytes returns the limit of Go's heap for a process with such buffers. It is false if the control
 // group has no memory limit.
 func HeapBytes(buffers int64) (int64, bool) { return hostmem.Heap(os.DirFS("/"), buffers) }

@@ -435,7 +435,7 @@ func Main(ctx context.Context, cfg Config, log *slog.Logger) error {
 	})
 	go place.Run(serving)         // ends with serving
 	go files.Run(serving, reload) // the same
-	registry := hosts.NewHosts(place.Map).Secure(identity).Local(cfg.LocalHost, log).InZone(cfg.Zone)
+	registry := hosts.NewHosts(place.Map).Secure(identity).ForClients().Local(cfg.LocalHost, log).InZone(cfg.Zone)
 	defer registry.Close()
 	prometheus.MustRegister(gatewaymetrics.LocalHosts(registry.LocalHosts))
 	place.ReportUnreachable(registry.Unreachable)

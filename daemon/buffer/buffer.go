@@ -222,6 +222,20 @@ type Lease struct {
 // Bytes returns how many were leased.
 func (l *Lease) Bytes() int64 { return l.bytes }
 
+// TryResize changes the size of an open lease, if the bytes are free now or are not drawn. It must
+// not run beside Bytes.
+func (l *Lease) TryResize(bytes int64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	more := bytes - l.bytes
+	if l.closed || l.free+more < 0 || more > 0 && l.share.TryLease(more) == nil {
+		return false
+	}
+	l.share.release(-more)
+	l.bytes, l.free = bytes, l.free+more
+	return true
+}
+
 // Get returns a buffer of n bytes with one holder. Its contents are undefined.
 // The caller must have leased Size(n) bytes; a lease that is exhausted or
 // closed is Internal, a system without memory Busy.

@@ -42,6 +42,8 @@ type Hosts struct {
 	identity *secure.Identity // nil: in the clear
 	dial     Dialer           // nil: sockets
 
+	forClients bool
+
 	localOnly string
 	localLog  *slog.Logger // nil: no Unix sockets
 
@@ -84,6 +86,13 @@ func NewHosts(maps func() *topology.Map) *Hosts {
 // Secure makes connections show who we are; nil speaks in the clear. Call it before any other.
 func (h *Hosts) Secure(identity *secure.Identity) *Hosts {
 	h.identity = identity
+	return h
+}
+
+// ForClients marks the metadata calls as a gateway's, which have their own memory on each host. Call it
+// before the first call to a host.
+func (h *Hosts) ForClients() *Hosts {
+	h.forClients = true
 	return h
 }
 
@@ -169,6 +178,9 @@ func (h *Hosts) find(id ashlar.HostID) (Host, *remote, error) {
 	options := []grpc.DialOption{grpc.WithTransportCredentials(h.identity.Credentials(secure.RoleStorage))}
 	if route != nil {
 		peer.Dial, options = route.dial, append(options, grpc.WithContextDialer(route.dial))
+	}
+	if h.forClients {
+		options = append(options, wire.ForClients())
 	}
 	bytes, shards, err := wire.DialHost(known.Addr, known.RPC, peer, options...)
 	if err != nil {

@@ -25,6 +25,9 @@ type BytesConfig struct {
 	// Relays holds the pieces that are passed on to another host, where they wait for its Memory.
 	// Nil means Memory.
 	Relays *buffer.Share
+	// Journal holds the pieces of the metadata journal, so that they do not wait behind those of clients.
+	// Nil means Memory.
+	Journal *buffer.Share
 	// Log receives what the HTTP server has to say. Nil discards it.
 	Log *slog.Logger
 	// Pipes serves the connections that carry many short calls at once. Nil rejects them.
@@ -149,7 +152,11 @@ func (h *bytesHandler) put(in *incoming) error {
 	if err != nil {
 		return err
 	}
-	return in.receive(ctx, h.cfg.Memory, n, p.Sum, func(data []byte) error {
+	memory := h.cfg.Memory
+	if journal := h.cfg.Journal; journal != nil && p.Stripe.IsJournal() && buffer.Size(int(n)) <= journal.Budget() {
+		memory = journal
+	}
+	return in.receive(ctx, memory, n, p.Sum, func(data []byte) error {
 		p.Data = data
 		return h.cfg.Pieces.PutPiece(ctx, &p)
 	})

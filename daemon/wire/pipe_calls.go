@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"ashlar"
+	"ashlar/daemon/internal/callmem"
 	"ashlar/daemon/transport"
 	"ashlar/daemon/wire/shardspb"
 	secure "ashlar/placement/wire"
@@ -112,8 +113,15 @@ func (r pipedRows) call(ctx context.Context, kind transport.PacketType, m, reply
 	return proto.Unmarshal(result, reply)
 }
 
+// serveGetRow leaves a long row to gRPC, where its memory is budgeted and it delays no other call.
 func serveGetRow(ctx context.Context, cfg *BytesConfig, args, result *codec) error {
-	return serveRows(ctx, args, result, new(shardspb.GetRequest), cfg.Pipes.rows.Get)
+	return serveRows(ctx, args, result, new(shardspb.GetRequest), func(ctx context.Context, m *shardspb.GetRequest) (*shardspb.GetReply, error) {
+		reply, err := cfg.Pipes.rows.Get(ctx, m)
+		if weightOf(reply.GetRow()) > callmem.BriefBytes {
+			return nil, transport.ErrNoPipe
+		}
+		return reply, err
+	})
 }
 
 func serveCommit(ctx context.Context, cfg *BytesConfig, args, result *codec) error {
@@ -200,7 +208,7 @@ func serveReadPiece(ctx context.Context, cfg *BytesConfig, args, result *codec) 
 
 // writeOptions codes the fields that HTTP carries in headers.
 // Expected is left out, which version 4 could not decode: a body in a pipe has a known length, and is so short that
-// the default classes store it as copies in any case.
+// the default classes store it as copies in any case. Pace is left out too, since such a body arrives at once.
 func (c *codec) writeOptions(r *WriteRequest) {
 	integer(c, &r.Ack)
 	integer(c, &r.TagBytes)

@@ -2,6 +2,7 @@ package wire
 
 import (
 	"context"
+	"errors"
 	"io"
 	"sync"
 	"time"
@@ -52,11 +53,16 @@ func dialShards(addr string, opts ...grpc.DialOption) (*shardsClient, error) {
 		grpc.WithDefaultCallOptions(
 			grpc.MaxCallRecvMsgSize(ShardsMessageBytesMax), grpc.MaxCallSendMsgSize(ShardsMessageBytesMax)),
 	}
-	conn, err := grpc.NewClient("passthrough:///"+addr, append(base, opts...)...)
+	target, opts := "passthrough:///"+addr, append(base, opts...)
+	conn, err := grpc.NewClient(target, opts...)
 	if err != nil {
 		return nil, ashlar.E("meta: dial", addr, ashlar.Invalid, err)
 	}
-	return &shardsClient{addr: addr, conn: conn, rpc: shardspb.NewShardsClient(conn)}, nil
+	raftConn, err := grpc.NewClient(target, opts...)
+	if err != nil {
+		return nil, ashlar.E("meta: dial", addr, ashlar.Invalid, errors.Join(err, conn.Close()))
+	}
+	return &shardsClient{addr: addr, conn: conn, rpc: shardspb.NewShardsClient(conn), raftConn: raftConn, raft: shardspb.NewShardsClient(raftConn)}, nil
 }
 
 type shardsClient struct {
@@ -64,6 +70,10 @@ type shardsClient struct {
 	conn *grpc.ClientConn
 	rpc  shardspb.ShardsClient
 
+	// Raft has a connection of its own, which opens when it is first used. On the other one, its messages would
+	// share the socket and the window with pages of rows.
+	raftConn    *grpc.ClientConn
+	raft        shardspb.ShardsClient
 	beats, bulk lane
 }
 
@@ -166,7 +176,7 @@ func (c *shardsClient) Deliver(ctx context.Context, batch *RaftBatch) error {
 	if batch.Bulk {
 		l = &c.bulk
 	}
-	if err := l.send(ctx, c.rpc, m); err != nil {
+	if err := l.send(ctx, c.raft, m); err != nil {
 		return c.transportError(op, err)
 	}
 	return nil
@@ -214,7 +224,7 @@ func (c *shardsClient) InstallSnapshot(ctx context.Context, chunk *SnapshotChunk
 	if err != nil {
 		return ashlar.E(op, "", ashlar.Invalid, err)
 	}
-	reply, err := c.rpc.InstallSnapshot(ctx, m)
+	reply, err := c.raft.InstallSnapshot(ctx, m)
 	if err != nil {
 		return c.transportError(op, err)
 	}
@@ -225,5 +235,5 @@ func (c *shardsClient) InstallSnapshot(ctx context.Context, chunk *SnapshotChunk
 func (c *shardsClient) Close() error {
 	c.beats.drop()
 	c.bulk.drop()
-	return c.conn.Close()
+	return errors.Join(c.conn.Close(), c.raftConn.Close())
 }

@@ -23,9 +23,10 @@ type contextKey struct{ pkg, name string }
 // compiles, so whatever decides durability, fencing or auditing is a parameter.
 var permittedContextKeys = map[contextKey]string{
 	// Tracing and scheduling.
-	{"daemon/wire", "recorderKey"}: "the trace of a request",
-	{".", "ioClassKey"}:            "the priority of disk I/O; like a deadline, it applies to all the work of a call",
-	{".", "pacerKey"}:              "lets the simulation slow down polling loops; it changes no result",
+	{"daemon/wire", "recorderKey"}:                "the trace of a request",
+	{".", "ioClassKey"}:                           "the priority of disk I/O; like a deadline, it applies to all the work of a call",
+	{"daemon/internal/callmem", "reservationKey"}: "the memory of a served call; it only makes the call wait",
+	{".", "pacerKey"}:                             "lets the simulation slow down polling loops; it changes no result",
 
 	// Who calls. net/http and gRPC hand this to a handler only through its context.
 	{"bench/internal/floor", "sessionKey"}:          "the connection of a request",

@@ -47,6 +47,9 @@ func Garbage(root fs.FS) int64 { return min(min(ram(root), cgroupLimit(root))/16
 // More would only let one gateway ask too much of the daemons.
 func Requests(root fs.FS) int64 { return min(min(ram(root), cgroupLimit(root))/4, ashlar.GiB) }
 
+// Calls returns what the metadata calls that a daemon serves may hold: an eighth of the memory, at most 1 GiB.
+func Calls(root fs.FS) int64 { return min(min(ram(root), cgroupLimit(root))/8, ashlar.GiB) }
+
 // Heap returns what the control group's limit leaves to Go's heap, and false without a limit. The
 // buffers lie outside the heap, and a tenth stays for the program and the kernel. A small limit leaves a
 // third, because the buffers are rarely all in use.

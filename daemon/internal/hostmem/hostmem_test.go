@@ -46,6 +46,15 @@ func TestGatewayBuffersFollowMemory(t *testing.T) {
 	}
 }
 
+func TestCallsFollowTheControlGroup(t *testing.T) {
+	for limit, mib := range map[string]int64{"max": 1024, "2147483648": 256, "536870912": 64} {
+		root := fstest.MapFS{"proc/self/cgroup": {Data: []byte("0::/\n")}, "sys/fs/cgroup/memory.max": {Data: []byte(limit)}}
+		if got := Calls(root); got != mib*ashlar.MiB {
+			t.Errorf("a limit of %s gives %d MiB, want %d", limit, got/ashlar.MiB, mib)
+		}
+	}
+}
+
 func TestHeapLeavesTheBuffersTheirMemory(t *testing.T) {
 	for limit, mib := range map[string]int64{"max": 0, "9223372036854771712": 0, "4294967296": 2150, "1073741824": 409, "536870912": 170} {
 		root := fstest.MapFS{

@@ -45,9 +45,10 @@ const (
 	// proposingBytesMax bounds the transactions under way on this host; more are
 	// refused as Busy.
 	proposingBytesMax = 256 * ashlar.MiB
-	// eventsMax bounds what waits for the core goroutine: calls are refused as
-	// Busy and messages dropped beyond it.
+	// eventsMax bounds what waits for the core goroutine: messages are dropped beyond it.
 	eventsMax = 64_000
+	// callEventsMax is where reads and commits are rejected as Busy, so that they cannot displace Raft's messages.
+	callEventsMax = eventsMax / 2
 )
 
 // Config says what a Host needs.
@@ -374,7 +375,7 @@ func (h *Host) replicate(ctx context.Context, opts meta.Options, op string, r *r
 		return ashlar.E(op, r.String(), ashlar.Busy, nil)
 	}
 	tenure, ch := r.tenure.Load(), r.await(txn.ID)
-	if !h.events.put(eventsMax, event{kind: eventPropose, r: r, prop: proposal{id: txn.ID, data: data}}) {
+	if !h.events.put(callEventsMax, event{kind: eventPropose, r: r, prop: proposal{id: txn.ID, data: data}}) {
 		r.forget(txn.ID, ch)
 		return ashlar.E(op, r.String(), ashlar.Busy, nil)
 	}

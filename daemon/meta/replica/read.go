@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"ashlar"
+	"ashlar/daemon/internal/callmem"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/wire"
 )
@@ -42,7 +44,7 @@ func (h *Host) awaitRead(ctx context.Context, op string, r *replica) error {
 		return nil
 	}
 	ch := make(chan error, 1)
-	if !h.events.put(eventsMax, event{kind: eventRead, r: r, read: ch}) {
+	if !h.events.put(callEventsMax, event{kind: eventRead, r: r, read: ch}) {
 		return ashlar.E(op, r.String(), ashlar.Busy, nil)
 	}
 	return h.wait(ctx, op, r, ch)
@@ -61,6 +63,20 @@ func (h calls) Get(ctx context.Context, opts meta.Options, shard ashlar.ShardID,
 		return meta.Row{}, err
 	}
 	return h.shownRow(ctx, opts, op, r, key)
+}
+
+// chargedRow is row within the memory of the call.
+func (h *Host) chargedRow(ctx context.Context, op string, r *replica, key []byte) (meta.Row, error) {
+	for memory := callmem.Of(ctx); ; {
+		row, err := h.row(op, r, key)
+		weight := callmem.Weight(1, len(row.Key)+len(row.Value))
+		if memory.TryCover(weight) {
+			return row, err
+		}
+		if err := memory.Await(ctx, weight); err != nil {
+			return meta.Row{}, err
+		}
+	}
 }
 
 // row reads what the replica has applied.
@@ -131,31 +147,47 @@ func (h calls) Scan(ctx context.Context, opts meta.Options, shard ashlar.ShardID
 	return h.shownRows(ctx, opts, op, r, &req)
 }
 
-// rows scans what the replica has applied.
+// rows scans what the replica has applied, within the memory of the call. It begins again if that runs out:
+// a shorter page would surprise the callers that ask for a few rows.
 func (h *Host) rows(ctx context.Context, op string, r *replica, req *meta.ScanRequest) (meta.ScanPage, error) {
 	if len(req.End) > 0 && bytes.Compare(req.Start, req.End) >= 0 {
 		return meta.ScanPage{}, nil
 	}
+	for memory := callmem.Of(ctx); ; {
+		s := scan{req: req, memory: memory}
+		switch err := h.fill(ctx, op, r, &s); {
+		case err != nil:
+			return meta.ScanPage{}, err
+		case !s.uncovered:
+			memory.Trim(s.weight)
+			return s.page, nil
+		}
+		// Enough for any page, unless its last row is long.
+		enough := max(s.weight, callmem.Weight(s.limit(), scanBytesMax+callmem.BriefBytes))
+		if err := memory.Await(ctx, enough); err != nil {
+			return meta.ScanPage{}, err
+		}
+	}
+}
+
+// fill runs a scan over one moment of the store.
+func (h *Host) fill(ctx context.Context, op string, r *replica, s *scan) (err error) {
 	if err := h.pin(op); err != nil {
-		return meta.ScanPage{}, err
+		return err
 	}
 	defer h.readers.RUnlock()
-	it, prefix, err := r.machine.newScan(h.db, req)
+	s.it, s.prefix, err = r.machine.newScan(h.db, s.req)
 	if errors.Is(err, errGone) {
-		return meta.ScanPage{}, r.notLeader()
+		return r.notLeader()
 	}
 	if err != nil {
-		return meta.ScanPage{}, ashlar.E(op, r.String(), ashlar.Internal, err)
+		return ashlar.E(op, r.String(), ashlar.Internal, err)
 	}
-	defer it.Close()
-	s := scan{it: it, req: req, prefix: prefix}
+	defer s.it.Close()
 	if err := s.run(ctx); err != nil {
-		if kind := ashlar.KindOf(err); kind != ashlar.Internal {
-			return meta.ScanPage{}, ashlar.E(op, r.String(), kind, err)
-		}
-		return meta.ScanPage{}, ashlar.E(op, r.String(), ashlar.Internal, err)
+		return ashlar.E(op, r.String(), ashlar.KindOf(err), err)
 	}
-	return s.page, nil
+	return nil
 }
 
 // newScan opens an iterator over the rows that the request bounds. It sees one
@@ -185,7 +217,13 @@ type scan struct {
 	shared []byte // scratch: the collapsed prefix of the current row
 	seek   []byte // scratch
 	block  []byte // the newest keys and values of the page
+
+	memory    *callmem.Reservation // nil: the page is not charged
+	weight    int64                // of the page, with the row that was read last
+	uncovered bool                 // memory lacks that, so the page is incomplete
 }
+
+func (s *scan) limit() int { return cmp.Or(s.req.Limit, meta.ScanRowsMax) }
 
 // keep copies bytes for the page. They share blocks of growing size, which saves two allocations for each row.
 func (s *scan) keep(b []byte) []byte {
@@ -198,11 +236,7 @@ func (s *scan) keep(b []byte) []byte {
 }
 
 func (s *scan) run(ctx context.Context) error {
-	limit := s.req.Limit
-	if limit == 0 {
-		limit = meta.ScanRowsMax
-	}
-	bytesSum := 0
+	limit, bytesSum := s.limit(), 0
 	for ok := s.it.First(); ok; ok = s.next() {
 		key := s.it.Key()[len(s.prefix):]
 		if len(s.page.Rows) == limit || bytesSum >= scanBytesMax {
@@ -216,11 +250,18 @@ func (s *scan) run(ctx context.Context) error {
 		if len(raw) < 8 {
 			return ashlar.E("meta: decode", "row", ashlar.Corrupt, nil)
 		}
+		bytesSum += len(key)
+		if !s.req.KeysOnly {
+			bytesSum += len(raw) - 8
+		}
+		if s.weight = callmem.Weight(len(s.page.Rows)+1, bytesSum); !s.memory.TryCover(s.weight) {
+			s.page, s.uncovered = meta.ScanPage{}, true
+			return nil
+		}
 		row := meta.Row{Key: s.keep(key), Version: binary.LittleEndian.Uint64(raw)}
 		if !s.req.KeysOnly {
 			row.Value = s.keep(raw[8:])
 		}
-		bytesSum += len(row.Key) + len(row.Value)
 		s.page.Rows = append(s.page.Rows, row)
 		if len(s.page.Rows)%scanCheckRows == 0 && ctx.Err() != nil {
 			return ctx.Err()

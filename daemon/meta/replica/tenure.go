@@ -370,7 +370,7 @@ func (h *Host) committed(ctx context.Context, opts meta.Options, r *replica, t *
 // shownRow reads a row under the call's guard. If the call must wait for the journal, it returns only when
 // that has the row, or its deletion.
 func (h *Host) shownRow(ctx context.Context, opts meta.Options, op string, r *replica, key []byte) (meta.Row, error) {
-	row, err := guarded(h, op, r, opts.Guard, func() (meta.Row, error) { return h.row(op, r, key) })
+	row, err := guarded(h, op, r, opts.Guard, func() (meta.Row, error) { return h.chargedRow(ctx, op, r, key) })
 	if !h.synchronous(opts, r) || !journal.Covers(key) || err != nil && !ashlar.Is(err, ashlar.NotFound) {
 		return row, err
 	}
