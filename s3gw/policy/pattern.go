@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -144,26 +145,67 @@ func (p *pattern) matchBelow(prefix string, r *Request) (some, all bool) {
 // fixed reports whether a pattern names one text: no wildcard, no variable.
 func (p *pattern) fixed() bool { return p.isText }
 
-// glob matches in linear memory and at worst quadratic time.
+// glob reads the text once for every 64 symbols. Backtracking would let a pattern such as *aaab cost the
+// product of both lengths.
 func glob(symbols, text []rune) bool {
-	s, t, star, mark := 0, 0, -1, 0
-	for t < len(text) {
-		switch {
-		case s < len(symbols) && symbols[s] == manyChars:
-			star, mark = s, t
-			s++
-		case s < len(symbols) && (symbols[s] == oneChar || symbols[s] == text[t]):
-			s++
-			t++
-		case star >= 0:
-			mark++
-			s, t = star+1, mark
-		default:
+	for len(symbols) > 0 && symbols[0] != manyChars {
+		if len(text) == 0 || symbols[0] != oneChar && symbols[0] != text[0] {
 			return false
 		}
+		symbols, text = symbols[1:], text[1:]
 	}
-	for s < len(symbols) && symbols[s] == manyChars {
-		s++
+	if len(symbols) <= 1 {
+		return len(symbols) == 1 || len(text) == 0
 	}
-	return s == len(symbols)
+	matches := slices.Repeat([]bool{true}, len(text)+1)
+	for len(symbols) > 0 && slices.Contains(matches, true) {
+		symbols = matchNext(matches, symbols, text)
+	}
+	return matches[len(text)]
+}
+
+// matchNext takes up to 64 characters of a pattern with the stars after them, and returns the rest. It
+// updates matches[i], which says whether the pattern so far matches text[:i]. This is the Shift-And
+// algorithm: each character is one bit of the state.
+func matchNext(matches []bool, symbols, text []rune) (rest []rune) {
+	var ascii [utf8.RuneSelf]uint64
+	var others map[rune]uint64
+	var wild, starred, last uint64
+	for ; len(symbols) > 0 && (last != 1<<63 || symbols[0] == manyChars); symbols = symbols[1:] {
+		c := symbols[0]
+		if c == manyChars {
+			starred |= last
+			continue
+		}
+		last = max(last<<1, 1)
+		switch {
+		case c == oneChar:
+			wild |= last
+		case c < utf8.RuneSelf:
+			ascii[c] |= last
+		case others == nil:
+			others = map[rune]uint64{c: last}
+		default:
+			others[c] |= last
+		}
+	}
+	if last == 0 { // only more stars
+		return symbols
+	}
+	var state uint64
+	for i, c := range text {
+		next := state << 1
+		if matches[i] {
+			next |= 1
+		}
+		matches[i] = state&last != 0
+		if c < utf8.RuneSelf {
+			next &= wild | ascii[c]
+		} else {
+			next &= wild | others[c]
+		}
+		state = next | state&starred
+	}
+	matches[len(text)] = state&last != 0
+	return symbols
 }
