@@ -25,6 +25,6 @@
 //   - integrationtest keeps a slow test out of the plain run.
 //   - seedtest gives a randomized test its seed.
 //   - clocktest provides virtual time, and memorytest directories in memory.
-//   - ctxleak finds contexts that are never cancelled.
+//   - ctxleak finds contexts that are never cancelled, and alloctest bounds allocations.
 //   - race says whether the race detector is built in.
 package internal

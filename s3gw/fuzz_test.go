@@ -4,12 +4,14 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
+	"ashlar/internal/alloctest"
 	"ashlar/s3gw/s3"
 )
 
@@ -32,7 +34,7 @@ func signedForm(key, contentType, file, extra string) []byte {
 }
 
 // FuzzPostForm posts any body as a form. Nothing is stored but what the signed policy
-// allows, under the name that it allows, and never does a form make the gateway fail.
+// allows, under the name that it allows, and never does a form make the gateway fail or allocate much.
 func FuzzPostForm(f *testing.F) {
 	field := func(name, value string) string {
 		return "--B\r\nContent-Disposition: form-data; name=\"" + name + "\"\r\n\r\n" + value + "\r\n"
@@ -48,6 +50,7 @@ func FuzzPostForm(f *testing.F) {
 	f.Add("multipart/form-data; boundary=B", signedForm("up/k", "image/png", "x", field("success_action_redirect", "http://h/")))
 	f.Add("multipart/form-data; boundary=B", []byte(field("key", "k")+field("file", "x")+"--B--\r\n"))
 	f.Add("multipart/form-data; boundary=", []byte("--\r\n"))
+	f.Add("multipart/form-data; boundary=B", []byte("--B\r\n"+strings.Repeat("a:\r\n", 11)+"a:\r\n\r\n"+"a:b"))
 	f.Fuzz(func(t *testing.T, contentType string, body []byte) {
 		m := newMemory()
 		s := New(Options{Backend: m, Credentials: keyring{testKey: testSecret}, Region: testRegion, Clock: func() time.Time { return formTime }, HostID: "gw1"})
@@ -70,6 +73,13 @@ func FuzzPostForm(f *testing.F) {
 				!strings.Contains(string(body), string(o.data)) || len(o.User)+len(o.Tags)+len(o.ACL) > 0 {
 				t.Fatalf("%q of %q, %d bytes: against the policy", key, o.ContentType, len(o.data))
 			}
+		}
+		r.Header.Set("Content-Type", contentType)
+		for _, long := range alloctest.Stretched(string(body), 2*formFieldsBytesMax) {
+			alloctest.AtMost(t, 1<<20, func() {
+				r.Body = io.NopCloser(strings.NewReader(long))
+				_, _ = (&call{s: s, w: headersOnly{}, r: r}).readForm()
+			})
 		}
 	})
 }

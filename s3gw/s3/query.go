@@ -2,6 +2,7 @@ package s3
 
 import (
 	"net/url"
+	"strconv"
 	"strings"
 )
 
@@ -15,13 +16,20 @@ type Param struct {
 // Query is a query string, decoded, in the order in which it was sent.
 type Query []Param
 
+// queryParamsMax bounds a query's parameters, each of which costs far more memory than its bytes.
+const queryParamsMax = 500
+
 // ParseQuery decodes a raw query string. A broken percent escape is refused
 // with InvalidURI: what was signed must be what is read.
 func ParseQuery(raw string) (Query, error) {
 	if raw == "" {
 		return nil, nil
 	}
-	q := make(Query, 0, strings.Count(raw, "&")+1)
+	n := strings.Count(raw, "&") + 1
+	if n > queryParamsMax {
+		return nil, E(InvalidArgument, "The query has more than "+strconv.Itoa(queryParamsMax)+" parameters.")
+	}
+	q := make(Query, 0, n)
 	for raw != "" {
 		var pair string
 		pair, raw, _ = strings.Cut(raw, "&")

@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"ashlar"
+	"ashlar/internal/alloctest"
 	"ashlar/s3gw/store"
 )
 
@@ -389,7 +390,11 @@ func FuzzXMLText(f *testing.F) {
 func FuzzQuery(f *testing.F) {
 	f.Add("a=b&c")
 	f.Add("%ff=%00&a=+&=x&a%3Db")
+	f.Add("&")
 	f.Fuzz(func(t *testing.T, query string) {
+		for _, long := range alloctest.Stretched(query, 32<<10) {
+			alloctest.AtMost(t, 24<<10+2*int64(len(long)), func() { _, _ = ParseQuery(long) })
+		}
 		q, err := ParseQuery(query)
 		if err != nil {
 			if codeOf(err) != "InvalidURI" && codeOf(err) != "InvalidArgument" {

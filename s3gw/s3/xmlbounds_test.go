@@ -2,19 +2,11 @@ package s3
 
 import (
 	"fmt"
-	"runtime"
 	"strings"
 	"testing"
-)
 
-// allocated returns the bytes that the process allocates during do, garbage included.
-func allocated(do func()) int64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	do()
-	runtime.ReadMemStats(&after)
-	return int64(after.TotalAlloc - before.TotalAlloc)
-}
+	"ashlar/internal/alloctest"
+)
 
 // filled returns a document of nearly the largest size.
 func filled(head, unit, tail string) []byte {
@@ -38,12 +30,9 @@ func TestRejectionsNameTheLimitAndCostLittle(t *testing.T) {
 		{"cors", "100 rules", []byte("<CORSConfiguration>" + strings.Repeat("<CORSRule/>", 101) + "</CORSConfiguration>")},
 	} {
 		var err error
-		bytes := allocated(func() { _, _, err = readers[c.reader](c.doc) })
+		alloctest.AtMost(t, DocumentMemory(int64(len(c.doc))), func() { _, _, err = readers[c.reader](c.doc) })
 		if e := Classify(err); e == nil || e.Code != MalformedXML || !strings.Contains(e.Text(), c.want) {
 			t.Errorf("%s: %v, want a MalformedXML that names %s", c.reader, err, c.want)
-		}
-		if most := DocumentMemory(int64(len(c.doc))); bytes > most {
-			t.Errorf("%s with over %s: allocated %d bytes, want at most %d", c.reader, c.want, bytes, most)
 		}
 	}
 }
@@ -70,8 +59,6 @@ func FuzzDocumentMemory(f *testing.F) {
 		// Garbage counts here but is not held, such as the attributes of each tag.
 		const fixed, garbagePerByte = 64 << 10, 64
 		most := fixed + DocumentMemory(int64(len(doc))) + garbagePerByte*int64(len(doc))
-		if bytes := allocated(func() { _, _ = parseXML(doc) }); bytes > most {
-			t.Errorf("%d bytes allocated %d, want at most %d", len(doc), bytes, most)
-		}
+		alloctest.AtMost(t, most, func() { _, _ = parseXML(doc) })
 	})
 }

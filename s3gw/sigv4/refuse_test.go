@@ -16,6 +16,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 
+	"ashlar/internal/alloctest"
 	"ashlar/s3gw/s3"
 )
 
@@ -431,7 +432,15 @@ func FuzzAuthorization(f *testing.F) {
 	f.Add(docAuth("host;x-amz-date", strings.Repeat("a", 64)))
 	f.Add("AWS4-HMAC-SHA256 Credential=a/20130524/r/s3/aws4_request, SignedHeaders=host, Signature=")
 	f.Add("AWS a:b")
+	f.Add(docAuth(strings.Repeat("a;", 200)+"host;x-amz-date", strings.Repeat("a", 64)))
+	f.Add("AWS4-HMAC-SHA256 " + strings.Repeat(",", 40))
+	f.Add("AWS4-HMAC-SHA256 Credential=" + strings.Repeat("/", 200) + ", SignedHeaders=host, Signature=")
 	f.Fuzz(func(t *testing.T, header string) {
+		for _, long := range alloctest.Stretched(header, 8<<10) {
+			r, q := request(t, "GET", "/", "h", map[string]string{"Authorization": long, "X-Amz-Date": docStamp, "X-Amz-Content-Sha256": unsignedPayload})
+			v := docVerifier()
+			alloctest.AtMost(t, 16<<10+24*int64(len(long)), func() { _, _ = v.Verify(r, q) })
+		}
 		c, err := parseAuthorization(header, serviceS3)
 		if err != nil {
 			if codeOf(err) != "AuthorizationHeaderMalformed" {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar/daemon/meta/metatest"
+	"ashlar/internal/alloctest"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/policy"
@@ -180,11 +181,15 @@ func TestPoliciesKnowTheActions(t *testing.T) {
 // FuzzForm reads any form: it names an action and only parameters that the action accepts, or is rejected
 // with an error of IAM.
 func FuzzForm(f *testing.F) {
-	for _, s := range []string{"Action=CreateUser&UserName=a&Version=2010-05-08", "Action=AssumeRole&RoleArn=x&RoleSessionName=y&PolicyArns.member.1.arn=z", "Action=", "a=%zz", "Action=CreateUser&UserName=a;b=c", "&&=", "Action=CreateUser", "Action=AssumeRole"} {
+	for _, s := range []string{"Action=CreateUser&UserName=a&Version=2010-05-08", "Action=AssumeRole&RoleArn=x&RoleSessionName=y&PolicyArns.member.1.arn=z", "Action=", "a=%zz", "Action=CreateUser&UserName=a;b=c", "&&=", "a&", "Action=CreateUser", "Action=AssumeRole"} {
 		f.Add(s, false)
 		f.Add(s, true)
 	}
 	f.Fuzz(func(t *testing.T, form string, roleless bool) {
+		for _, long := range alloctest.Stretched(form, FormBytesMax) {
+			q := &query{Server: &Server{Roleless: roleless}, Request: &Request{Form: []byte(long)}}
+			alloctest.AtMost(t, 256<<10+8*int64(len(long)), func() { _ = q.parse() })
+		}
 		q := &query{Server: &Server{Roleless: roleless}, Request: &Request{Form: []byte(form)}}
 		if err := q.parse(); err != nil {
 			if code := s3.Classify(err).Code; code != s3.ValidationError && code != s3.InvalidAction || q.Action() != "" {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"encoding/base64"
 	"net/url"
 	"regexp"
@@ -15,10 +16,16 @@ import (
 // FormBytesMax bounds a form: a document of 10 KB, escaped, and its spaces.
 const FormBytesMax = 128 << 10
 
+// parametersMax bounds a form's parameters, each of which costs far more memory than its bytes.
+const parametersMax = 500
+
 var memberNumber = regexp.MustCompile(`\.[1-9][0-9]{0,2}(\.|$)`)
 
 // parse reads the form and finds its action; every parameter must be one that it accepts.
 func (q *query) parse() error {
+	if bytes.Count(q.Form, []byte("&")) >= parametersMax {
+		return s3.E(s3.ValidationError, "The form has more than "+strconv.Itoa(parametersMax)+" parameters.")
+	}
 	parsed, err := url.ParseQuery(string(q.Form))
 	if err != nil {
 		return s3.E(s3.ValidationError, "The form cannot be read.")
