@@ -94,12 +94,17 @@ func (c *call) reserve(bytes int64) (err error) {
 	if c.bulk != nil { // its envelope has reserved for it
 		return nil
 	}
+	owner := c.owner()
+	connectionOf(c.ctx).Use(owner)
 	c.memory.Release()
-	c.memory, err = c.s.memory.Take(c.ctx, c.owner(), requestBytes+bytes)
+	c.turn.Pause()
+	c.memory, err = c.s.memory.Take(c.ctx, owner, requestBytes+bytes)
 	if errors.Is(err, fairshare.ErrBusy) {
 		return c.memoryUsedUp()
+	} else if err != nil {
+		return err
 	}
-	return err
+	return c.turn.Await(c.ctx)
 }
 
 // reserveForRoute comes after authorization and the rates, so that a request that waits or is denied holds little.

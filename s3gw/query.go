@@ -5,6 +5,7 @@ import (
 	"mime"
 	"net/http"
 
+	"ashlar"
 	"ashlar/s3gw/iam/api"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/sigv4"
@@ -14,8 +15,13 @@ import (
 // that names an action, signed for one of the services. Here the form is read and
 // verified; package iam/api does what it asks for.
 
-// formFactor is the memory for each byte of a form: the buffer as it grows, and the decoded values.
-const formFactor = 4
+const (
+	// formFactor is the memory for each byte of a form: the buffer as it grows, and the decoded values.
+	formFactor = 4
+	// shortFormBytes of a form count as part of its connection, like its headers. So most calls are
+	// verified before they need memory, and never share it with strangers.
+	shortFormBytes = 8 * ashlar.KiB
+)
 
 // isQuery reports whether a request is one to IAM or STS: the form is what tells.
 func (c *call) isQuery() bool {
@@ -48,10 +54,14 @@ func (c *call) runQuery() error {
 	} else if c.auth, err = c.verify(func() (*sigv4.Auth, error) { return verifier.VerifyQuery(c.r, form) }); err != nil {
 		return err
 	}
+	c.turn.Release()
 	if err = c.identifySender(); err != nil {
 		return err
 	}
 	if err = c.admitUser(); err != nil {
+		return err
+	}
+	if err = c.begin(formFactor * int64(len(form))); err != nil {
 		return err
 	}
 	q := c.api
@@ -76,10 +86,7 @@ func (c *call) readQuery() ([]byte, error) {
 	if c.r.ContentLength > api.FormBytesMax {
 		return nil, s3.E(s3.EntityTooLarge, "")
 	}
-	if err := c.reserve(formFactor * c.lengthWithin(api.FormBytesMax)); err != nil {
-		return nil, err
-	}
-	form, err := io.ReadAll(io.LimitReader(c.receive(), api.FormBytesMax+1))
+	form, err := io.ReadAll(&growingForm{c: c, src: io.LimitReader(c.receiveInTurn(false), api.FormBytesMax+1)})
 	switch {
 	case err != nil:
 		return nil, incomplete(err)
@@ -88,4 +95,26 @@ func (c *call) readQuery() ([]byte, error) {
 	}
 	c.formRead = true
 	return form, nil
+}
+
+// growingForm reserves memory for a long form as it arrives, and reads it in turns.
+type growingForm struct {
+	c     *call
+	src   io.Reader
+	bytes int64
+}
+
+func (f *growingForm) Read(p []byte) (int, error) {
+	n, err := f.src.Read(p)
+	f.bytes += int64(n)
+	switch {
+	case err != nil, f.bytes <= shortFormBytes:
+		return n, err
+	case f.c.memory == nil:
+		if err = f.c.reserve(formFactor * f.bytes); err != nil {
+			return n, err
+		}
+		return n, f.c.takeUnverifiedTurn()
+	}
+	return n, f.c.reserveMore(formFactor * int64(n))
 }

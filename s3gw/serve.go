@@ -11,12 +11,11 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/net/netutil"
-
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/https/tlsgather"
+	"ashlar/s3gw/internal/limits/fairshare"
 	"ashlar/s3gw/internal/reports/accesslog"
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/ready"
@@ -106,7 +105,7 @@ func (s *Server) lacksDisks(path string) bool {
 
 // Serve serves on all listeners until ctx ends. Then it reports that it is not ready, continues for
 // Limits.ShutdownDelay, lets running requests finish for Limits.ShutdownGrace, and closes. It owns the
-// listeners; Limits.Connections holds for each. It returns nil after a clean end.
+// listeners; Limits.Connections holds for all together. It returns nil after a clean end.
 func (s *Server) Serve(ctx context.Context, listeners ...Door) error {
 	const op = "s3gw: serve"
 	var protocols http.Protocols
@@ -119,16 +118,16 @@ func (s *Server) Serve(ctx context.Context, listeners ...Door) error {
 		MaxHeaderBytes:    4 * s.limits.HeaderBytes,
 		ErrorLog:          slog.NewLogLogger(s.log.Handler(), slog.LevelDebug),
 		Protocols:         &protocols,
-		ConnContext:       tlsgather.ConnContext,
+		ConnContext:       connContext,
 
 		DisableGeneralOptionsHandler: true, // that handler would respond to OPTIONS * with 200, ready or not
 	}
-	done := make(chan error, len(listeners))
+	done, connections := make(chan error, len(listeners)), fairshare.NewConnections(s.limits.Connections)
 	for _, d := range listeners {
-		ln := s.proxies.Listen(netutil.LimitListener(d, s.limits.Connections), s.limits.HeaderTimeout)
+		ln := s.proxies.Listen(budgetedListener{d, connections}, s.limits.HeaderTimeout)
 		ln = tlsgather.Listener{Listener: ln}
 		if d.TLS != nil {
-			ln = tls.NewListener(ln, d.TLS)
+			ln = tls.NewListener(ln, s.withHandshakeTurns(d.TLS))
 		}
 		go func() { done <- srv.Serve(ln) }() // ends by Shutdown or Close below
 	}

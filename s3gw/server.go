@@ -6,7 +6,7 @@
 //
 //	limits    header block too large → 400. A request waits for its user's rate when
 //	          it is known who asks, and for its bucket's rate and its memory when it is
-//	          authorized (rates.go, budget.go)
+//	          authorized (rates.go, budget.go). On a busy CPU it waits for its turn (turns.go)
 //	verify    sigv4 yields who sent it, or an error; a request that brings no
 //	          credentials at all is nobody's. The
 //	          signature of a POST form is in its fields (form.go): they are read,
@@ -34,10 +34,11 @@
 // The files of this folder, by job:
 //
 //	start-up       gateway.go (configuration, Main, Run), configcheck.go, serve.go, door.go (listeners),
+//	               connections.go (their fair share),
 //	               console.go, signon.go, backend.go (what the store must do),
 //	               workers.go (connects the background work)
 //	request path   server.go, call.go, routes.go, body.go, unreadbody.go (of a rejected request), form.go,
-//	               presigned.go, budget.go, rates.go, pacing.go, answers.go (other stores' responses),
+//	               presigned.go, budget.go, turns.go, rates.go, pacing.go, answers.go (other stores' responses),
 //	               jsonlines.go (streamed responses), views.go (the store as one request changes it),
 //	               released.go (the same for a Backend of another module)
 //	authorization  authorize.go, access.go, conditions.go, grants.go, disclosure.go (what a denial covers),
@@ -114,8 +115,8 @@ import (
 type Limits struct {
 	// MemoryBytes is what all running requests may hold together; more wait. 1 GiB.
 	MemoryBytes int
-	// Connections is how many connections are open at once; more wait to be
-	// accepted. 16384.
+	// Connections is how many connections are open at once; each further one closes one of the
+	// client that has most. 16384, or fewer with little MemoryBytes.
 	Connections int
 	// HeaderBytes bounds the header block of a request. 8 KiB.
 	HeaderBytes int
@@ -143,7 +144,7 @@ type Limits struct {
 
 func (l *Limits) setDefaults() {
 	setDefault(&l.MemoryBytes, ashlar.GiB)
-	setDefault(&l.Connections, 16384)
+	setDefault(&l.Connections, connectionsFor(l.MemoryBytes))
 	setDefault(&l.HeaderBytes, 8*ashlar.KiB)
 	setDefault(&l.HeaderTimeout, 2*time.Minute)
 	setDefault(&l.IdleTimeout, 2*time.Minute)
@@ -197,6 +198,7 @@ type Options struct {
 	Issuers   []string
 	providers *signon.Providers // of single sign-on, set by Main
 	signOn    *signon.Service   // set by Run
+	cpuLoad   func() float64    // set by Run; without it, requests take no turns
 	// Rates bounds what users and buckets may ask for. Nil has no bounds.
 	Rates *Rates
 	// Metrics receives the gateway's collectors. Nil keeps them private.
@@ -342,6 +344,7 @@ type Server struct {
 	gathers  tlsgather.Budget
 	streams  ratelimit.Streams
 	memory   *fairshare.Budget
+	turns    *fairshare.Turns
 	bulks    *semaphore.Weighted // of those that run
 	idSeed   uint64
 	idNext   atomic.Uint64
@@ -382,7 +385,7 @@ func New(o Options) *Server {
 	accounts, _ := o.Credentials.(Accounts)
 	o.Limits.setDefaults()
 	s := &Server{
-		outages: rate.Sometimes{Interval: 10 * time.Second}, memory: newMemoryBudget(&o.Limits), bulks: semaphore.NewWeighted(bulksAtOnce), sleep: ashlar.Sleep,
+		outages: rate.Sometimes{Interval: 10 * time.Second}, memory: newMemoryBudget(&o.Limits), turns: newTurns(o.cpuLoad), bulks: semaphore.NewWeighted(bulksAtOnce), sleep: ashlar.Sleep,
 		backend: o.Backend, now: o.Clock, region: o.Region, anyRegion: o.AnyRegion,
 		defaultCORS: allowOrigins(o.CORSOrigins), hostID: o.HostID, plainKeys: o.PlainKeys, proxies: o.TrustedProxies, log: o.Log, limits: o.Limits, refused: refusedBounds, routes: newRouteTable(routes), idSeed: rand.Uint64(),
 		accounts: accounts, ownership: o.ObjectOwnership, rgw: o.Answers == AnswersRGW, minio: o.Answers == AnswersMinIO,
@@ -459,6 +462,7 @@ func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	c := &call{s: s, w: w, r: r, ctx: r.Context(), id: s.newRequestID(), started: time.Now(), client: s.proxies.Of(r)}
 	c.watch()
 	c.identify()
+	defer connectionOf(c.ctx).Idle()
 	defer c.drainConnection()
 	defer c.finish()
 	s.inflight.Add(1)
@@ -521,7 +525,7 @@ func (c *call) dispatch() (err error) {
 	if c.bulk != nil && !c.fitsBulk() {
 		return s3.E(s3.InvalidRequest, "A bulk write only stores objects: send this operation as a request of its own.")
 	}
-	if err = c.reserve(0); err != nil {
+	if err = c.begin(0); err != nil {
 		return err
 	}
 	if err = c.checkSteering(); err != nil {
@@ -546,7 +550,7 @@ func (c *call) dispatch() (err error) {
 	if err = c.admitWrite(); err != nil {
 		return err
 	}
-	if err = c.admitBucket(); err != nil {
+	if err = c.paused(c.admitBucket); err != nil {
 		return err
 	}
 	c.admit()

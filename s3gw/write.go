@@ -198,9 +198,9 @@ func deleteObjects(c *call) error {
 	}
 	results := make([]deleteResult, len(keys))
 	resolved, failures := c.resolveDeleteKeys(keys)
-	each(len(keys), deletesAtOnce, func(i int) {
+	c.eachInTurn(len(keys), deletesAtOnce, func(i int) {
 		var d store.Deleted
-		k, err := &resolved[i], failures[i]
+		k, err := &resolved[i], cmp.Or(failures[i], c.ctx.Err())
 		if err == nil {
 			d, err = c.deleteOne(k, resolved)
 		}

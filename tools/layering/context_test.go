@@ -33,6 +33,7 @@ var permittedContextKeys = map[contextKey]string{
 	{"daemon/transport", "connKey"}:                 "the connection of a request",
 	{"daemon/transport", "stateKey"}:                "the caller's certificate",
 	{"s3gw/internal/https/tlsgather", "gatherKey"}:  "the connection of a request",
+	{"s3gw", "connectionKey"}:                       "the connection of a request",
 	{"s3gw/peer", "introductionKey"}:                "the client's address, as a proxy reports it",
 	{"s3gw/internal/metadata/metadb", "sessionKey"}: "what the client has seen; without it, reads are linearizable",
 

@@ -4,6 +4,8 @@
 // a reserve that grows with what it and its account hold already. Alone it gets six sevenths of the
 // budget, and a newcomer is served at once from the rest. Among those who wait, the one that holds least
 // comes first, so the shares of busy accounts, and then of their users, tend to become equal.
+//
+// Turns and Connections are such budgets for running requests and for open connections.
 package fairshare
 
 import (
@@ -23,10 +25,12 @@ type Client struct{ Account, User string }
 
 // Budget is safe for concurrent use.
 type Budget struct {
-	size     int64
 	patience time.Duration
+	// assured is what a user gets even if nothing is free, and its account may exceed the size by as much.
+	assured int64
 
 	mu       sync.Mutex
+	size     int64
 	free     usage
 	accounts map[string]*account // with users
 	waiting  []*user             // those with a queue
@@ -66,6 +70,9 @@ func (u *user) weight() usage {
 }
 
 func (b *Budget) fits(u *user, amount int64) bool {
+	if u.amount+amount <= b.assured && u.account.amount+amount <= b.size+b.assured {
+		return true
+	}
 	return b.free.amount-amount >= u.weight().amount/reserveDivisor
 }
 
@@ -86,7 +93,7 @@ type Hold struct {
 // Take waits for an amount, of which at most half the budget counts, so that any request can run. It fails
 // with ErrBusy or the context's error. A caller must not wait while it has another Hold.
 func (b *Budget) Take(ctx context.Context, c Client, amount int64) (*Hold, error) {
-	h := &Hold{budget: b, amount: min(amount, b.size/2)}
+	h := &Hold{budget: b, amount: amount}
 	if waits, err := h.enter(c); err != nil {
 		return nil, err
 	} else if !waits {
@@ -113,7 +120,7 @@ func (h *Hold) enter(c Client) (waits bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	u := b.join(c)
-	h.user = u
+	h.user, h.amount = u, min(h.amount, b.size/2)
 	if len(b.waiting) == 0 && b.fits(u, h.amount) {
 		b.charge(u, h.amount, 0)
 		return false, nil
@@ -244,7 +251,11 @@ func (h *Hold) Release() {
 }
 
 // Size returns the amount of the whole budget.
-func (b *Budget) Size() int64 { return b.size }
+func (b *Budget) Size() int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.size
+}
 
 // Load returns the amount that is held, and how many requests wait.
 func (b *Budget) Load() (held, waiting int64) {

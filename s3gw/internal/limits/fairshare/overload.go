@@ -33,12 +33,19 @@ func (b *Budget) reject() {
 		return
 	}
 	o.named = now
-	most := int64(-1)
+	if u := b.heaviest(); u != nil {
+		o.Heaviest = u.client
+	}
+}
+
+// heaviest returns nil if the budget has no users.
+func (b *Budget) heaviest() (found *user) {
 	for _, a := range b.accounts {
 		for _, u := range a.users {
-			if weight := u.weight().amount; weight > most {
-				o.Heaviest, most = u.client, weight
+			if found == nil || u.weight().amount > found.weight().amount {
+				found = u
 			}
 		}
 	}
+	return found
 }
