@@ -22,9 +22,6 @@ import (
 
 // The requests of package account.
 
-// A limit on requests per second is between these, where the limiter is accurate.
-const accountRateMin, accountRateMax = 0.001, 1e7
-
 var limitParameters = []string{account.ParameterBytes, account.ParameterRate, account.ParameterTargets}
 
 // accountActions has the parameters of each action.
@@ -132,11 +129,11 @@ func manageAccount(c *call) error {
 	info := tenantInfo(t)
 	info.SecretKey = secret
 	info.Bytes, _ = c.s.tenants.meter.Total(c.ctx, info.Canonical) // must not withhold the secret
-	return c.sendAccount(info)
+	return c.sendUncached(info)
 }
 
-func (c *call) sendAccount(info *account.Info) error {
-	doc, err := json.Marshal(info)
+func (c *call) sendUncached(v any) error {
+	doc, err := json.Marshal(v)
 	if err == nil {
 		c.set("Cache-Control", "no-store")
 		c.sendDocument(http.StatusOK, "application/json", doc)
@@ -183,13 +180,11 @@ func (c *call) setLimits(t *directory.Tenant) (err error) {
 			return invalidArgument(account.ParameterBytes, text, "A quota is a number of bytes below 8 EiB, or 0 for none.")
 		}
 	}
-	if text, given := c.query.Get(account.ParameterRate); given {
-		rate, err := strconv.ParseFloat(text, 64)
-		t.RequestsPerSecond = rate
-		if err != nil || rate != 0 && !(rate >= accountRateMin && rate <= accountRateMax) {
-			return invalidArgument(account.ParameterRate, text, "A rate is between 0.001 and 10,000,000 requests per second, or 0 for no limit.")
-		}
+	rate, err := c.requestRate()
+	if err != nil {
+		return err
 	}
+	t.RequestsPerSecond = *cmp.Or(rate, &t.RequestsPerSecond)
 	if text, given := c.query.Get(account.ParameterTargets); given {
 		t.NotifyTargets = slices.Compact(slices.Sorted(strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' })))
 		for _, name := range t.NotifyTargets {
@@ -274,5 +269,5 @@ func (c *call) sendQuota(info *account.Info) (err error) {
 		return err
 	}
 	info.AccessKey = ""
-	return c.sendAccount(info)
+	return c.sendUncached(info)
 }

@@ -126,6 +126,7 @@ func (w *town) wantAudit(t *testing.T, who credential, query string, want ...str
 // changing has what else a changing route needs to succeed: a document, or the rest of the query.
 var changing = map[string]string{
 	"ManageAccount":   "=create&account=lab",
+	"SetLimit":        "=account&name=root&requests-per-second=100000",
 	"PutBucketPolicy": denyTo("s3:GetObject", bucketAndObjects),
 
 	"PutBucketInventoryConfiguration": "&id=i", "DeleteBucketInventoryConfiguration": "&id=i", "SetAuditSettings": "&days=2",

@@ -27,7 +27,7 @@ import (
 
 // inAuditBucket names every route under what it does to an audit bucket. A new route has to be entered here.
 var inAuditBucket = map[string]string{
-	"nothing": `ListBuckets ListAccounts ManageAccount GetUsage GetAuditLog GetAuditSettings SetAuditSettings TraceRequests DryRunBucketChange GetImportTarget CreateBucket
+	"nothing": `ListBuckets ListAccounts ManageAccount ListLimits SetLimit GetUsage GetAuditLog GetAuditSettings SetAuditSettings TraceRequests DryRunBucketChange GetImportTarget CreateBucket
 		GetSiteStatus ManageSites ReportSites CallSite`,
 	"read": `HeadBucket ListObjects ListObjectsV2 ListMultipartUploads ListObjectVersions GetBucketLocation GetBucketAcl GetBucketVersioning
 		GetBucketNotificationConfiguration GetBucketLogging GetBucketAccelerateConfiguration GetBucketRequestPayment GetBucketAbac

@@ -67,8 +67,8 @@ type call struct {
 	// user is by whose rate the request is counted, admitted that it is being served.
 	user     string
 	admitted bool
-	// flowStep is how many bytes of a body flow between two waits for a rate; 0 without a limit.
-	flowStep int
+	charged  *access         // the bucket whose limits count it, if there is one
+	waited   time.Duration   // for its turn in the limits
 	prepaid  bool            // its bytes were charged as those of an archive
 	memory   *fairshare.Hold // nil until reserve, and for an object of a bulk write
 

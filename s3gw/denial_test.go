@@ -48,7 +48,7 @@ func (w *town) setBucketPolicy(t *testing.T, doc string) {
 // coveredBy names every route under the actions whose denial must reject it, apart from its
 // own. A new route has to be entered here, with a thought for what it discloses.
 var coveredBy = map[string]string{
-	"s3:ListAllMyBuckets":            `TraceRequests GetAuditLog GetAuditSettings SetAuditSettings ListAccounts ManageAccount GetUsage GetSiteStatus ManageSites ReportSites CallSite`,
+	"s3:ListAllMyBuckets":            `TraceRequests GetAuditLog GetAuditSettings SetAuditSettings ListAccounts ManageAccount ListLimits SetLimit GetUsage GetSiteStatus ManageSites ReportSites CallSite`,
 	"s3:ListBucket":                  routesWithKeys,
 	"s3:ListBucketVersions":          routesWithKeys,
 	"s3:GetReplicationConfiguration": `GetReplicationStatus`,

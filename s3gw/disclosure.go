@@ -57,7 +57,7 @@ func objectsUnder(bucket s3.Bucket, prefix string, actions ...[]string) (list []
 func (c *call) disclosures() []disclosure {
 	switch c.route.op {
 	case "TraceRequests", "GetAuditLog", "GetAuditSettings", "SetAuditSettings", "ListAccounts", "ManageAccount", "GetUsage",
-		"GetSiteStatus", "ManageSites", "ReportSites", opSitePeer:
+		"ListLimits", "SetLimit", "GetSiteStatus", "ManageSites", "ReportSites", opSitePeer:
 		return []disclosure{{right: right{action: "s3:ListAllMyBuckets"}}}
 	case "GetBucketChanges", "SearchBucket", "VerifyReplication", opWatch:
 		return keysUnder(c.bucket, c.query.Value("prefix"))

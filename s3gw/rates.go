@@ -5,8 +5,10 @@ import (
 	"math"
 	"strings"
 
+	"ashlar/s3gw/account"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/internal/limits/ratelimit"
+	"ashlar/s3gw/replication"
 	"ashlar/s3gw/s3"
 )
 
@@ -86,6 +88,98 @@ func (c *call) payer() string {
 	return c.who.ARN
 }
 
+// limit is a rate, and the name by which it is counted. The zero limit limits nothing.
+type limit struct {
+	meters *ratelimit.Limiter
+	name   string
+	kind   string // one of account.Kinds
+	rate   ratelimit.Rate
+}
+
+// limitsUsual is how many limits a list holds without an allocation.
+const limitsUsual = 8
+
+func appendLimits(list []limit, more ...limit) []limit {
+	for _, l := range more {
+		if l.rate != (ratelimit.Rate{}) {
+			list = append(list, l)
+		}
+	}
+	return list
+}
+
+// configuredLimit returns that of gateway.toml, without the rates that a stored limit replaces.
+func configuredLimit(meters *ratelimit.Limiter, kind, name string, stored limit) limit {
+	l := limit{meters: meters, name: name, kind: kind, rate: meters.RateOf(name)}
+	if stored.rate.RequestsPerSecond > 0 {
+		l.rate.RequestsPerSecond = 0
+	}
+	if stored.rate.BytesPerSecond > 0 {
+		l.rate.BytesPerSecond = 0
+	}
+	return l
+}
+
+// storedLimits returns those of `ashlar limit`. They must not keep the root key from changing them, nor
+// delay a standby.
+func (c *call) storedLimits() limitTable {
+	if c.s.tenants == nil {
+		return nil
+	}
+	table := *c.s.tenants.limits.table.Load()
+	if len(table) == 0 || c.isExempt() {
+		return nil
+	}
+	return table
+}
+
+func (c *call) isExempt() bool {
+	return c.bucket == "" && c.hasRootKey() && (c.query.Has(account.SubresourceLimits) || c.query.Has(replication.SitePeerSubresource))
+}
+
+// senderLimits appends the limits of the sender's access key, user and roles. A session has those of all
+// that it came from, so that it is no way around them. The narrowest is first, so that the requests which
+// it rejects use up no other.
+func (c *call) senderLimits(list []limit, table limitTable) []limit {
+	var own limit
+	if who := c.who; table != nil && who.Kind != iam.Anonymous {
+		key, user := c.auth.AccessKey, who.ID
+		if who.Origin != nil && who.Origin.Key != nil {
+			key = who.Origin.Key.ID
+		}
+		if who.Role != "" {
+			user = who.HolderID
+		}
+		own = table[subject{kind: account.KindUser, id: user}]
+		list = appendLimits(list, table[subject{account.KindKey, key, user}], own)
+		for _, id := range who.RoleIDs {
+			own = table[subject{kind: account.KindRole, id: id}]
+			list = appendLimits(list, own)
+		}
+	}
+	return appendLimits(list, configuredLimit(c.s.userRates, account.KindUser, c.user, own))
+}
+
+func (c *call) bucketLimits(list []limit, table limitTable) []limit {
+	var own limit
+	if table != nil && c.charged != nil {
+		own = table[subject{kind: account.KindBucket, id: c.charged.ID.String()}]
+	}
+	return appendLimits(list, own, configuredLimit(c.s.bucketRates, account.KindBucket, string(c.bucket), own))
+}
+
+// flowLimits appends all limits that count the request's bytes, as they are now.
+func (c *call) flowLimits(list []limit) []limit {
+	if !c.admitted || c.prepaid {
+		return list
+	}
+	table, payer := c.storedLimits(), c.who.Account.Canonical
+	if c.who.Kind == iam.Anonymous && c.charged != nil {
+		payer = c.charged.Owner
+	}
+	return appendLimits(c.bucketLimits(c.senderLimits(list, table), table), table[subject{kind: account.KindAccount, id: payer}])
+}
+
 // admitUser counts the request of a sender, and admitBucket that of a bucket: after it
 // was authorised, so that nobody uses up what is others'.
 func (c *call) admitUser() error {
@@ -93,7 +187,7 @@ func (c *call) admitUser() error {
 	if err := c.admitAtSite(); err != nil {
 		return err
 	}
-	if err := c.await(c.s.userRates, c.user, c.s.userRates.RateOf(c.user), "user's"); err != nil {
+	if err := c.await(c.senderLimits(make([]limit, 0, limitsUsual), c.storedLimits())...); err != nil {
 		return err
 	}
 	return c.admitAccount(c.who.Account.Canonical)
@@ -103,15 +197,13 @@ func (c *call) admitBucket() error {
 	if c.route != nil && c.route.op == opBulkWrite { // its objects count
 		return nil
 	}
-	rate := c.s.bucketRates.RateOf(string(c.bucket))
-	if err := c.await(c.s.bucketRates, string(c.bucket), rate, "bucket's"); err != nil {
+	c.charged = c.chargedBucket()
+	if err := c.await(c.bucketLimits(make([]limit, 0, limitsUsual), c.storedLimits())...); err != nil {
 		return err
 	}
 	if err := c.admitOwner(); err != nil {
 		return err
 	}
 	c.admitted = true
-	c.limitFlow(c.s.userRates.RateOf(c.user))
-	c.limitFlow(rate)
 	return nil
 }

@@ -287,6 +287,7 @@ func TestGoodCalls(t *testing.T) {
 	computes(t)
 	excuses := map[string]string{
 		"ListAccounts": "NotImplemented", "ManageAccount": "InvalidArgument", "GetUsage": "NotImplemented", // there is no directory
+		"ListLimits": "NotImplemented", "SetLimit": "NotImplemented",
 		"GetSiteStatus": "NotImplemented", "ManageSites": "NotImplemented", "ReportSites": "NotImplemented", opSitePeer: "NotImplemented",
 		opWatch:        "InvalidArgument", // with the name of an event it would not end: see TestWatch
 		"DeleteBucket": "BucketNotEmpty", "GetBucketOwnershipControls": "OwnershipControlsNotFoundError", "PostObject": "MalformedPOSTRequest", "PutBucketEncryption": "KMS.NotFoundException",

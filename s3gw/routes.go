@@ -64,6 +64,8 @@ var routes = []route{
 	{op: "ListAccounts", need: "ashlar:ListAccounts", method: "GET", on: onService, sub: account.Subresource, serve: listAccounts},
 	{op: "ManageAccount", need: "ashlar:ManageAccounts", method: "POST", on: onService, sub: account.Subresource, serve: manageAccount},
 	{op: "GetUsage", need: "ashlar:GetUsage", method: "GET", on: onService, sub: account.SubresourceUsage, serve: getUsage},
+	{op: "ListLimits", need: "ashlar:ListAccounts", method: "GET", on: onService, sub: account.SubresourceLimits, serve: listLimits},
+	{op: "SetLimit", need: "ashlar:ManageAccounts", method: "POST", on: onService, sub: account.SubresourceLimits, serve: setLimit},
 
 	{op: "GetAuditLog", need: "ashlar:GetAuditLog", method: "GET", on: onService, sub: audit.Subresource, serve: getAuditLog},
 	{op: "GetAuditSettings", need: "ashlar:ManageAuditLog", method: "GET", on: onService, sub: audit.SettingsSubresource, serve: getAuditSettings},
@@ -189,7 +191,7 @@ var subresources = nameSet(`abac accelerate acl analytics annotation annotations
 	metadataInventoryTable metadataJournalTable metadataTable metrics notification object-lock ownershipControls policy
 	policyStatus publicAccessBlock renameObject replication requestPayment restore retention select session tagging torrent
 	uploadId uploads versioning versions website x-ashlar-changes x-ashlar-reads x-ashlar-trace
-	x-ashlar-accounts x-ashlar-usage x-ashlar-audit x-ashlar-audit-settings x-ashlar-bulk x-ashlar-dry-run x-ashlar-import x-ashlar-search
+	x-ashlar-accounts x-ashlar-limits x-ashlar-usage x-ashlar-audit x-ashlar-audit-settings x-ashlar-bulk x-ashlar-dry-run x-ashlar-import x-ashlar-search
 	x-ashlar-site x-ashlar-site-peer x-ashlar-site-report x-ashlar-replica x-ashlar-replication-resync x-ashlar-replication-status x-ashlar-replication-verify`)
 
 // misspelled are the names that pick what is written or deleted, without regard to case: S3's are exact.

@@ -47,7 +47,8 @@
 //	other APIs     query.go (IAM and STS), minioadmin.go (mc admin), s3control.go
 //	MinIO's API    miniokeys.go (leading slashes), minioextensions.go (its headers and parameters),
 //	               miniobatch.go (tar archives), miniopurge.go (forced deletion), miniowatch.go (mc watch)
-//	accounts       accounts.go (the administrator's requests), tenants.go (limits and usage)
+//	accounts       accounts.go (the administrator's requests), tenants.go (limits and usage),
+//	               storedlimits.go (those of `ashlar limit`)
 //	objects        read.go (GET and HEAD), write.go (PUT, copy and DELETE), attributes.go, multipart.go,
 //	               completeupload.go, tagging.go, objectlock.go, encryption.go, classes.go, sosapi.go,
 //	               bulkwrite.go

@@ -6,12 +6,12 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"sync"
 
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
-	"ashlar/s3gw/internal/limits/ratelimit"
 	"ashlar/s3gw/internal/limits/usage"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
@@ -20,9 +20,9 @@ import (
 // tenancy applies the limits of accounts that were created at run time, and counts the usage of all.
 // It is nil unless the gateway has a store and a directory.
 type tenancy struct {
-	users *directory.Directory
-	meter *usage.Meter
-	rates *ratelimit.Limiter
+	users  *directory.Directory
+	meter  *usage.Meter
+	limits *storedLimits
 }
 
 // newTenancy must be called before the backend is used.
@@ -30,7 +30,7 @@ func newTenancy(users *directory.Directory, backend *store.Store, o *Options) *t
 	if users == nil || backend == nil {
 		return nil
 	}
-	t := &tenancy{users: users, rates: ratelimit.New(ratelimit.Rate{}, nil)}
+	t := &tenancy{users: users, limits: newStoredLimits(users, backend, o.Log)}
 	t.meter = usage.New(usage.Config{Runner: backend.Jobs(), SizeOf: backend.SizesOf, Describe: t.describe, ID: t.idOf, RecordFormats: o.recordFormats})
 	backend.SetMeter(t.meter)
 	if o.Metrics != nil {
@@ -40,9 +40,13 @@ func newTenancy(users *directory.Directory, backend *store.Store, o *Options) *t
 }
 
 func (t *tenancy) run(ctx context.Context) {
-	if t != nil {
-		t.meter.Run(ctx)
+	if t == nil {
+		return
 	}
+	var work sync.WaitGroup
+	defer work.Wait()
+	work.Go(func() { t.limits.follow(ctx) })
+	t.meter.Run(ctx)
 }
 
 // tenant returns nil for an account that is none.
@@ -86,15 +90,19 @@ func (c *call) checkOwner(a *access) error {
 // admitAccount counts the request against an account's rate.
 func (c *call) admitAccount(canonical string) error {
 	t, err := c.s.tenants.tenant(c.ctx, canonical)
-	if t.GetRequestsPerSecond() == 0 {
+	if err != nil {
 		return err
 	}
-	return c.await(c.s.tenants.rates, t.Id, ratelimit.Rate{RequestsPerSecond: t.RequestsPerSecond}, "account's")
+	l := c.storedLimits()[subject{kind: account.KindAccount, id: canonical}]
+	if t != nil { // its own row has its request rate
+		l.meters, l.name, l.kind, l.rate.RequestsPerSecond = c.s.tenants.limits.meters, canonical, account.KindAccount, t.RequestsPerSecond
+	}
+	return c.await(l)
 }
 
 // admitOwner counts an anonymous request against the account that allows it.
 func (c *call) admitOwner() error {
-	a := c.chargedBucket()
+	a := c.charged
 	if a == nil || c.who.Kind != iam.Anonymous {
 		return nil
 	}

@@ -82,7 +82,7 @@ var beyondVersion2 = []string{"TraceRequests", "GetBucketOwnershipControls", "Pu
 	"GetBucketChanges", "SetBucketChanges", "GetReplicationStatus", "VerifyReplication", "ResyncReplication", "PutReplica",
 	"SearchBucket", "SetBucketSearch", "DryRunBucketChange", "GetImportTarget", "GetImportRecord", "PutImportRecord", opBulkWrite, opWatch,
 	"GetAuditLog", "GetAuditSettings", "SetAuditSettings",
-	"ListAccounts", "ManageAccount", "GetUsage", "GetSiteStatus", "ManageSites", "ReportSites", opSitePeer,
+	"ListAccounts", "ManageAccount", "ListLimits", "SetLimit", "GetUsage", "GetSiteStatus", "ManageSites", "ReportSites", opSitePeer,
 	"GetBucketAbac", "PutBucketAbac", "ListBucketIntelligentTieringConfigurations", "DeleteBucketIntelligentTieringConfiguration"}
 
 // notByVersion2URL are the operations that Version 2 can ask for only in a header.

@@ -19,7 +19,7 @@ func (r *raiser) queues() {
 		all.EventsFull, all.EventsBehind = cmp.Or(all.EventsFull, q.EventsFull), cmp.Or(all.EventsBehind, q.EventsBehind)
 		all.ReplicationBehind = cmp.Or(all.ReplicationBehind, q.ReplicationBehind)
 		if q.Overload != "" {
-			r.add(Overloaded, s.String(), "slow that client down, or give the gateway more memory, or add a gateway",
+			r.add(Overloaded, s.String(), "slow that client down with ashlar limit set, or give the gateway more memory, or add a gateway",
 				"Gateway %s has had too little memory for all requests %s.", s.Name, oneLine(q.Overload))
 		}
 	}

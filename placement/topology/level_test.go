@@ -18,6 +18,7 @@ func TestLevelsThatAMapNeeds(t *testing.T) {
 		{"with compression", Map{Stored: StoresCompression}, Level5, Level5},
 		{"after a merge", Map{Stored: StoresMerges}, Level5, Level5},
 		{"with usage counts on all shards", Map{Stored: StoresSpreadUsage}, Level5, Level1},
+		{"with a rate limit", Map{Stored: StoresRateLimits}, Level7, Level1},
 		{"after a recovery", Map{Generation: 1}, Level4, Level1},
 	} {
 		if member, host := c.m.MemberLevelMin(), c.m.HostLevelMin(); member != c.member || host != c.host {

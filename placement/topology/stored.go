@@ -30,6 +30,8 @@ const (
 	StoresMerges
 	// StoresHiddenNames: the journal and the record headers on the data disks may be encrypted.
 	StoresHiddenNames
+	// StoresRateLimits: the operator has set a rate limit at run time.
+	StoresRateLimits
 )
 
 // storedFormats says who must understand each format. Gateways must understand all.
@@ -50,6 +52,7 @@ var storedFormats = []struct {
 	{StoresSpreadUsage, "usage counts on several shards", Level5, false},
 	{StoresMerges, "partitions that have merged", Level5, true},
 	{StoresHiddenNames, "encrypted names on the data disks", Level7, true},
+	{StoresRateLimits, "rate limits", Level7, false},
 }
 
 // String names the formats for people.

@@ -11,6 +11,8 @@
 //
 // With account=…, the usage is that of one account. Only the operator's account gets another's than its own.
 //
+// The requests for rate limits are in limit.go.
+//
 // Package iam/directory stores tenants, and internal/limits/usage counts.
 package account
 

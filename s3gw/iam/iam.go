@@ -88,6 +88,10 @@ type Identity struct {
 	// Origin is what a session was obtained with. It is nil for other credentials, for a sign-on,
 	// and for a role session of an earlier release.
 	Origin *session.Origin
+	// HolderID and RoleIDs are set for the session of a role: the ID of the user or root whose access
+	// key began it, if one did, and the ids of the roles since then. Its own is last.
+	HolderID string
+	RoleIDs  []string
 	// Plain says that a session is only a copy of its maker's rights, from
 	// GetSessionToken or from AssumeRole without a role: it cannot administer identities.
 	Plain bool

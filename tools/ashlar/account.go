@@ -29,6 +29,7 @@ gateways accept in about six seconds, and the last changes of a crashed gateway 
 Bucket quotas are exact.
 
 The rate counts the requests of the account's keys, and the anonymous ones that its buckets allow.
+"ashlar limit set account" changes the same rate, and can also limit bytes per second.
 
 --notify-targets replaces the list. Existing notification rules keep using a target that you remove.`,
 		Example: "  ashlar account set physics --max-bytes 20TB"}

@@ -43,6 +43,7 @@ policy delete all | iam:DeletePolicy OK
 user delete ann | iam:DeleteUser OK
 account create lab | ashlar:ManageAccount OK
 account set lab --max-bytes 1GB | ashlar:ManageAccount OK
+limit set account lab --requests-per-second 5 | ashlar:SetLimit OK
 account rotate-key lab | ashlar:ManageAccount OK
 account suspend lab | ashlar:ManageAccount OK
 account resume lab | ashlar:ManageAccount OK

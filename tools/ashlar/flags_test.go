@@ -103,7 +103,7 @@ func TestDurationsAndSizesHaveTheSameForms(t *testing.T) {
 }
 
 func TestZeroRemovesASizeLimit(t *testing.T) {
-	for _, line := range []string{"account create --max-bytes", "account set --max-bytes", "sim placement --budget"} {
+	for _, line := range []string{"account create --max-bytes", "account set --max-bytes", "limit set --bytes-per-second", "sim placement --budget"} {
 		cmd, args, err := root().Find(strings.Fields(line))
 		if err != nil {
 			t.Fatal(err)

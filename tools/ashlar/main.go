@@ -66,7 +66,7 @@ func root() *cobra.Command {
 	cmd.AddCommand(keyringCommand(), auditCommand(), alertCommand())
 	cmd.AddCommand(setupCommand(), containerCommand(), memberCommand())
 	cmd.AddCommand(classCommand(), settingsCommand(), placementGroupsCommand(), scrubCommand())
-	cmd.AddCommand(accountCommand(), signOnCommand())
+	cmd.AddCommand(accountCommand(), limitCommand(), signOnCommand())
 	cmd.SetVersionTemplate("{{.Version}}\n")
 	keepOldNames(cmd)
 	acceptDurations(cmd)

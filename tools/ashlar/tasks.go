@@ -16,7 +16,7 @@ var tasks = []struct {
 	{"Check the cluster", []string{"status", "alert", "capacity", "events", "repair", "durability", "inspect", "trace", "gc"}},
 	{"Manage disks and hosts", []string{"disk", "scrub", "host", "rack", "plan", "apply", "moves", "shard", "partition", "member", "placement-groups", "class", "settings"}},
 	{"Manage buckets and objects", []string{"bucket", "provision", "changes", "find", "undelete", "import", "replication", "notify"}},
-	{"Manage access", []string{"account", "user", "key", "policy", "sign-on", "keyring", "audit"}},
+	{"Manage access", []string{"account", "user", "key", "policy", "limit", "sign-on", "keyring", "audit"}},
 	{"Back up and restore", []string{"backup", "restore", "recover", "site"}},
 	{"Measure and simulate", []string{"bench", "sim"}},
 }

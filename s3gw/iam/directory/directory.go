@@ -25,6 +25,7 @@
 //	'i' 'a' id                Tenant         an account that was created at run time; stays after its deletion
 //	'i' 'A' name              Tenant         only its id
 //	'i' 'c' id                counter        see row.CreationsKey
+//	'i' 'L' 0                 RateLimits     all that the operator has set (ratelimits.go)
 //	'i' 's' 0                 SessionSecret  seals session tokens; made when first needed
 //	'i' 'f' id                FallbackKey    wrapped with the root secret
 //	'e' "fallback " id        FallbackKey    as it is; the journal leaves it out

@@ -356,6 +356,10 @@ func (r identityReader) claimed(ctx context.Context, o *origin) (who *iam.Identi
 	case session.OfRole:
 		p := o.roles[len(o.roles)-1]
 		who = &iam.Identity{Kind: iam.Session, Account: a, ARN: SessionARN(a, p.Name, claims.Session), Role: iam.ARN(a, "role", p.Path, p.Name), ID: p.Id + ":" + claims.Session}
+		who.HolderID = o.holderID()
+		for _, role := range o.roles {
+			who.RoleIDs = append(who.RoleIDs, role.Id)
+		}
 		err = r.empower(ctx, a, p, who)
 	case session.OfExternal:
 		if who, err = r.userIdentity(ctx, a, o.user.row); err == nil && !claims.Scoped {

@@ -127,6 +127,8 @@ func (m *Mirror) Describe(key []byte) string {
 	switch what := inAccount[key[1]]; {
 	case key[1] == sortSession:
 		return "the secret of temporary credentials"
+	case key[1] == sortRateLimits:
+		return "the list of rate limits"
 	case what == "" || len(rest) < accountBytes:
 		return fmt.Sprintf("%s %q", global[key[1]], rest)
 	default:

@@ -33,6 +33,8 @@ const (
 	sortSession  = 's'
 	sortFallback = 'f'
 	sortListed   = 'l'
+
+	sortRateLimits = 'L'
 )
 
 // Limits, those of AWS.

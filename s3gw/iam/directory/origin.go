@@ -317,6 +317,17 @@ func (o *origin) keyHolder() string {
 	return iam.ARN(o.key.account, "user", o.user.row.Path, o.user.row.Name)
 }
 
+// holderID returns the iam.Identity.ID of the key's user or root, empty if that is gone.
+func (o *origin) holderID() string {
+	switch {
+	case o.key == nil || o.key.row == nil:
+		return ""
+	case o.user == nil:
+		return iam.RootOf(o.key.account).ID
+	}
+	return o.user.row.GetId()
+}
+
 // ofSession returns the origin that records name and that further sessions inherit. It is nil for
 // a sign-on, and for a role session of an earlier release.
 func (o *origin) ofSession() *session.Origin {

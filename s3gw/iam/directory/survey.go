@@ -18,7 +18,16 @@ func (d *Directory) Survey(ctx context.Context) (formats topology.StoredFormats,
 		formats |= formatsOf(r.Key, r.Value)
 		return true, nil
 	})
-	return formats, err
+	return d.recordable(formats), err
+}
+
+// recordable leaves out rate limits until the cluster is upgraded, when a survey finds them. A standby can
+// receive them before that, and must not lose its older gateways.
+func (d *Directory) recordable(formats topology.StoredFormats) topology.StoredFormats {
+	if d.maps != nil && !d.maps().Supports(topology.Level7) {
+		return formats &^ topology.StoresRateLimits
+	}
+	return formats
 }
 
 // record must succeed before these rows are written.
@@ -27,7 +36,7 @@ func (d *Directory) record(ctx context.Context, puts []meta.Put) error {
 	for _, put := range puts {
 		formats |= formatsOf(put.Key, put.Value)
 	}
-	if formats == 0 || d.recordFormats == nil {
+	if formats = d.recordable(formats); formats == 0 || d.recordFormats == nil {
 		return nil
 	}
 	return d.recordFormats(ctx, formats)
@@ -43,6 +52,8 @@ func formatsOf(key, value []byte) (formats topology.StoredFormats) {
 	switch key[1] {
 	case tenantRow("")[1]:
 		return topology.StoresAccounts
+	case sortRateLimits:
+		return topology.StoresRateLimits
 	case sortFallback:
 		return topology.StoresFallbackKeys
 	case byte(User), byte(Group), byte(Role):

@@ -20,6 +20,7 @@ func TestFormatsAreRecordedAndFound(t *testing.T) {
 	}{
 		"a user":            {key(byte(User)), &Principal{Inline: []*Document{{Text: ordinary}}}, 0},
 		"an account":        {tenantRow("1"), &Tenant{}, topology.StoresAccounts},
+		"rate limits":       {rateLimitsRow(), &RateLimits{}, topology.StoresRateLimits},
 		"a fallback key":    {wrappedRow("1"), &FallbackKey{}, topology.StoresFallbackKeys},
 		"an external user":  {key(byte(User)), &Principal{External: &External{}}, topology.StoresSignOnUsers},
 		"an inline policy":  {key(byte(Group)), &Principal{Inline: []*Document{{Text: ordinary}, {Text: minio}}}, topology.StoresMinIOPolicies},

@@ -1,6 +1,6 @@
 // Package gateway groups the commands that send requests to a gateway and print its responses.
 //
-//   - accounts manages accounts, and reports their usage.
+//   - accounts manages accounts and rate limits, and reports the accounts' usage.
 //   - auditing prints and verifies the audit log.
 //   - replicationstatus prints the status and the verification of bucket replication.
 //   - sites manages a standby site.

@@ -1,4 +1,4 @@
-// Package ratelimit bounds what one user, bucket or account may take of a gateway: requests and bytes
+// Package ratelimit bounds what one user, key, bucket or account may take of a gateway: requests and bytes
 // per second (Limiter), and responses that stay open (Streams). Each gateway counts by itself.
 //
 // A Limiter keeps two times for each name: until when its requests, and its bytes, are used up. Each
@@ -39,9 +39,33 @@ func (r Rate) String() string {
 }
 
 // meter says until when a name has used up its rates.
-type meter struct{ requests, bytes time.Time }
+type meter struct{ requests, bytes usage }
 
-func (m *meter) idle(now time.Time) bool { return !m.requests.After(now) && !m.bytes.After(now) }
+func (m *meter) idle(now time.Time) bool {
+	return !m.requests.until.After(now) && !m.bytes.until.After(now)
+}
+
+type usage struct {
+	rate  float64
+	until time.Time
+}
+
+// wait returns for how long the rate is used up. What was owed at another rate is forgiven, so that a
+// corrected limit works at once.
+func (u *usage) wait(rate float64, now time.Time) time.Duration {
+	if u.rate != rate {
+		*u = usage{rate: rate}
+	}
+	return max(u.until.Sub(now), 0)
+}
+
+// spend counts requests or bytes.
+func (u *usage) spend(amount, rate float64, now time.Time) {
+	if saved := now.Add(-burst); u.rate != rate || u.until.Before(saved) {
+		*u = usage{rate, saved}
+	}
+	u.until = u.until.Add(time.Duration(min(amount/rate, costMax.Seconds()) * float64(time.Second)))
+}
 
 // Limiter counts names of one kind, such as users. A nil Limiter has no limits.
 type Limiter struct {
@@ -80,37 +104,23 @@ func (l *Limiter) Admit(name string, rate Rate, now time.Time, longest time.Dura
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	m := l.meterLocked(name, now)
-	if rate.RequestsPerSecond > 0 {
-		wait = m.requests.Sub(now)
-	}
-	if rate.BytesPerSecond > 0 {
-		wait = max(wait, m.bytes.Sub(now))
-	}
+	wait = max(m.requests.wait(rate.RequestsPerSecond, now), m.bytes.wait(rate.BytesPerSecond, now))
 	if wait <= longest && rate.RequestsPerSecond > 0 {
-		m.requests = advance(m.requests, 1/rate.RequestsPerSecond, now)
+		m.requests.spend(1, rate.RequestsPerSecond, now)
 	}
-	return max(wait, 0)
+	return wait
 }
 
 // Charge counts bytes of a body, and returns how long it takes until they are within the rate.
-func (l *Limiter) Charge(name string, bytes int, now time.Time) (wait time.Duration) {
-	rate := l.RateOf(name).BytesPerSecond
-	if rate <= 0 || bytes <= 0 {
+func (l *Limiter) Charge(name string, rate Rate, bytes int, now time.Time) (wait time.Duration) {
+	if rate.BytesPerSecond <= 0 || bytes <= 0 {
 		return 0
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	m := l.meterLocked(name, now)
-	m.bytes = advance(m.bytes, float64(bytes)/rate, now)
-	return max(m.bytes.Sub(now), 0)
-}
-
-// advance returns until when a rate is used up after a further cost, in seconds.
-func advance(until time.Time, cost float64, now time.Time) time.Time {
-	if saved := now.Add(-burst); until.Before(saved) {
-		until = saved
-	}
-	return until.Add(time.Duration(min(cost, costMax.Seconds()) * float64(time.Second)))
+	m.bytes.spend(float64(bytes), rate.BytesPerSecond, now)
+	return m.bytes.wait(rate.BytesPerSecond, now)
 }
 
 func (l *Limiter) meterLocked(name string, now time.Time) *meter {

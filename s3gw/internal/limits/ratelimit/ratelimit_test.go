@@ -11,7 +11,7 @@ import (
 func TestMetersAreBounded(t *testing.T) {
 	now := time.Now()
 	l := New(Rate{RequestsPerSecond: 1}, map[string]Rate{"waits": {BytesPerSecond: 1}})
-	l.Charge("waits", 100, now)
+	l.Charge("waits", l.RateOf("waits"), 100, now)
 	for i := range 3 * metersMax {
 		l.Admit(fmt.Sprint(i), l.usual, now, 0)
 	}
@@ -42,5 +42,17 @@ func TestStreamsAreReservedForOthers(t *testing.T) {
 	}
 	if len(counts.open) != 0 {
 		t.Errorf("left: %v", counts.open)
+	}
+}
+
+func TestAnotherRateForgivesTheWait(t *testing.T) {
+	now, l := time.Now(), New(Rate{}, nil)
+	low, high := Rate{BytesPerSecond: 1}, Rate{BytesPerSecond: 1000}
+	l.Charge("ann", low, 100, now)
+	if wait := l.Admit("ann", Rate{RequestsPerSecond: 5, BytesPerSecond: 1}, now, 0); wait != 99*time.Second {
+		t.Errorf("%v after the other rate has changed", wait)
+	}
+	if wait := l.Charge("ann", high, 3000, now); wait != 2*time.Second {
+		t.Errorf("%v at the higher rate", wait)
 	}
 }

@@ -1,4 +1,4 @@
-// Package accounts does the work of `ashlar account`.
+// Package accounts does the work of `ashlar account` and `ashlar limit`.
 //
 // It sends the requests of package s3gw/account to a gateway, with an administrator's key, and
 // prints the results as text or as the monthly CSV. The gateway checks all values and permissions.
@@ -16,7 +16,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -42,20 +41,30 @@ func Change(ctx context.Context, c *signed.Client, action, name string, query ur
 	if action == account.Delete {
 		timeout = deleteTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
 	query.Set(account.Subresource, action)
 	query.Set(account.ParameterAccount, name)
-	resp, err := c.Send(ctx, signed.Call{Method: http.MethodPost, Query: query})
-	if err != nil {
-		return nil, explain(err)
-	}
-	defer resp.Body.Close()
 	result := &Changed{action: action}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, ashlar.MiB)).Decode(result); err != nil {
-		return nil, fmt.Errorf("the response of %s cannot be read, but the change may have been made: %w", c.Endpoint, err)
+	if err := post(ctx, c, query, timeout, result); err != nil {
+		return nil, err
 	}
 	return result, nil
+}
+
+func post(ctx context.Context, c *signed.Client, query url.Values, timeout time.Duration, result any) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	resp, err := c.Send(ctx, signed.Call{Method: http.MethodPost, Query: query})
+	if rejected, ok := errors.AsType[*signed.Error](err); ok && rejected.Code == "MethodNotAllowed" {
+		return signed.TooOld(c.Endpoint)
+	}
+	if err != nil {
+		return explain(err)
+	}
+	defer resp.Body.Close()
+	if err := json.NewDecoder(io.LimitReader(resp.Body, ashlar.MiB)).Decode(result); err != nil {
+		return fmt.Errorf("the response of %s cannot be read, but the change may have been made: %w", c.Endpoint, err)
+	}
+	return nil
 }
 
 func explain(err error) error {
@@ -134,17 +143,14 @@ func (l *List) Render(w io.Writer) error {
 	t := ui.NewTable(w)
 	t.Line("ACCOUNT\tID\tSTATE\tUSED\tQUOTA\tREQUESTS/S\tTARGETS")
 	for _, a := range l.Accounts {
-		quota, rate, targets := "-", "-", cmp.Or(strings.Join(a.NotifyTargets, ","), "none")
+		quota, targets := "-", cmp.Or(strings.Join(a.NotifyTargets, ","), "none")
 		if a.MaxBytes > 0 {
 			quota = ashlar.FormatSize(a.MaxBytes)
-		}
-		if a.RequestsPerSecond > 0 {
-			rate = strconv.FormatFloat(a.RequestsPerSecond, 'f', -1, 64)
 		}
 		if a.State == account.Configured {
 			targets = "all"
 		}
-		t.Line("%s\t%s\t%s\t%s\t%s\t%s\t%s", a.Name, a.ID, a.State, ashlar.FormatSize(a.Bytes), quota, rate, targets)
+		t.Line("%s\t%s\t%s\t%s\t%s\t%s\t%s", a.Name, a.ID, a.State, ashlar.FormatSize(a.Bytes), quota, formatRate(a.RequestsPerSecond), targets)
 	}
 	return t.Flush()
 }

@@ -88,6 +88,7 @@ func TestPages(t *testing.T) {
 	r.show("tasks/audit.md", "Read the log", 0)
 	r.show("tasks/quotas.md", "Bucket quotas", 0)
 	r.await("ashlar status --json", `"feature_level": ?7`, "")
+	r.show("tasks/quotas.md", "Rate limits", 0)
 	r.show("tasks/accounts.md", "Create an account", 0)
 	r.show("tasks/accounts.md", "Limits", 0)
 	r.show("tasks/accounts.md", "Replace the root key", 0)
