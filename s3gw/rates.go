@@ -3,6 +3,7 @@ package s3gw
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"ashlar/s3gw/account"
@@ -121,7 +122,7 @@ func configuredLimit(meters *ratelimit.Limiter, kind, name string, stored limit)
 }
 
 // storedLimits returns those of `ashlar limit`. They must not keep the root key from changing them, nor
-// delay a standby.
+// delay a standby or its promotion: a standby accepts no change of them.
 func (c *call) storedLimits() limitTable {
 	if c.s.tenants == nil {
 		return nil
@@ -134,7 +135,11 @@ func (c *call) storedLimits() limitTable {
 }
 
 func (c *call) isExempt() bool {
-	return c.bucket == "" && c.hasRootKey() && (c.query.Has(account.SubresourceLimits) || c.query.Has(replication.SitePeerSubresource))
+	return c.bucket == "" && c.hasRootKey() && slices.ContainsFunc(exemptSubresources, c.query.Has)
+}
+
+var exemptSubresources = []string{
+	account.SubresourceLimits, replication.SitePeerSubresource, replication.SiteSubresource, replication.SiteReportSubresource,
 }
 
 // senderLimits appends the limits of the sender's access key, user and roles. A session has those of all

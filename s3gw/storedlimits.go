@@ -41,6 +41,13 @@ type storedLimits struct {
 	table  atomic.Pointer[limitTable]
 	// refreshing keeps an older table from replacing a newer one.
 	refreshing sync.Mutex
+	failure    atomic.Pointer[limitsFailure] // nil after a successful read
+}
+
+// limitsFailure is the first of the reads that have failed in a row.
+type limitsFailure struct {
+	since time.Time
+	err   error
 }
 
 func newStoredLimits(users *directory.Directory, backend *store.Store, log *slog.Logger) *storedLimits {
@@ -64,16 +71,29 @@ func newStoredLimits(users *directory.Directory, backend *store.Store, log *slog
 
 // follow refreshes the copy until ctx ends.
 func (s *storedLimits) follow(ctx context.Context) {
-	for failed := false; ; {
-		err := s.refresh(ctx)
-		if err != nil && !failed && ctx.Err() == nil {
-			s.log.Warn("the rate limits cannot be read, so those that this gateway knows stay in force", "error", err)
-		}
-		failed = err != nil
+	for {
+		s.note(ctx, s.refresh(ctx))
 		if ashlar.Sleep(ctx, ashlar.PollPause(ctx, limitsEvery)) != nil {
 			return
 		}
 	}
+}
+
+// note takes the result of a read.
+func (s *storedLimits) note(ctx context.Context, err error) {
+	if err == nil {
+		s.failure.Store(nil)
+	} else if ctx.Err() == nil && s.failure.CompareAndSwap(nil, &limitsFailure{time.Now(), err}) {
+		s.log.Warn("the rate limits cannot be read, so those that this gateway knows stay in force", "error", err)
+	}
+}
+
+// problem says why the limits could not be read for a minute, or is empty.
+func (s *storedLimits) problem() string {
+	if f := s.failure.Load(); f != nil && time.Since(f.since) >= time.Minute {
+		return f.err.Error()
+	}
+	return ""
 }
 
 func (s *storedLimits) refresh(ctx context.Context) error {

@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ashlar/s3gw/account"
@@ -154,6 +156,34 @@ func TestLimitsPaceBytes(t *testing.T) {
 	}
 }
 
+func TestStreamedResponsesArePaced(t *testing.T) {
+	w := startLimited(t)
+	for i := range 10 {
+		w.tenant(t, fmt.Sprint("lab", i))
+	}
+	w.limit(t, "account root&bytes-per-second=1000").want(t, 200, "")
+	lines := w.as(t, rootOfHome, "GET", "/?"+account.Subresource, "").want(t, 200, "").body
+	if got, want := time.Duration(w.slept.Load()).Round(time.Millisecond), time.Duration(len(lines)-1000)*time.Millisecond; want <= 0 || got != want {
+		t.Errorf("%d bytes waited %v, want %v", len(lines), got, want)
+	}
+}
+
+func TestUnreadableLimitsAreReportedAfterAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &storedLimits{log: slog.New(slog.DiscardHandler)}
+		for _, step := range []struct {
+			err  error
+			want string
+		}{{io.EOF, ""}, {io.EOF, "EOF"}, {nil, ""}, {io.EOF, ""}} {
+			s.note(t.Context(), step.err)
+			time.Sleep(40 * time.Second)
+			if got := s.problem(); got != step.want {
+				t.Errorf("after %v: %q, want %q", step.err, got, step.want)
+			}
+		}
+	})
+}
+
 // halfway calls a function once 1000 bytes were read.
 type halfway struct {
 	io.ReadCloser
@@ -259,7 +289,9 @@ func TestRootKeyCanLiftItsOwnLimit(t *testing.T) {
 		w.limit(t, subject+"&requests-per-second=0.001").want(t, 200, "")
 		w.as(t, rootOfHome, "GET", "/", "").want(t, 200, "")
 		w.as(t, rootOfHome, "GET", "/", "").want(t, 503, "SlowDown")
-		w.as(t, rootOfHome, "POST", "/?x-ashlar-site-peer", "").want(t, 501, "NotImplemented") // it has no sites
+		for _, sub := range []string{"x-ashlar-site-peer", "x-ashlar-site"} {
+			w.as(t, rootOfHome, "POST", "/?"+sub, "").want(t, 501, "NotImplemented") // it has no sites
+		}
 		w.limit(t, subject+"&requests-per-second=0").want(t, 200, "")
 		w.as(t, rootOfHome, "GET", "/", "").want(t, 200, "")
 	}

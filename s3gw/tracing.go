@@ -207,6 +207,9 @@ func traceLine(out *bytes.Buffer, e *trace.Event) {
 
 // sendTrace writes what was gathered. It reports whether the client took it.
 func (c *call) sendTrace(out *bytes.Buffer) bool {
+	if c.pace(out.Len()) != nil {
+		return false
+	}
 	c.extendWrite(time.Now())
 	n, err := c.w.Write(out.Bytes())
 	c.bytesOut += int64(n)

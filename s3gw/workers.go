@@ -69,6 +69,9 @@ func (s *Server) failingJob(backend *store.Store) string {
 	if name == "" {
 		name, cause = "access-log", s.accessLog.Problem()
 	}
+	if cause == "" && s.tenants != nil {
+		name, cause = "rate-limits", s.tenants.limits.problem()
+	}
 	if cause == "" { // a paused export can last, and must not hide the failures of other jobs
 		name, cause = backend.Jobs().Failing(func(name string) bool { return name == auditexport.JobName })
 	}

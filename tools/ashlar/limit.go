@@ -35,8 +35,8 @@ role      named like a user; counts all its sessions
 key       an access key; also counts the sessions that began with it
 bucket    a name; counts the requests that it allows, whoever sends them
 
-A change applies within two seconds, also to running transfers. Each gateway counts separately,
-so three gateways allow three times the rate. Uploads and downloads count together.
+A change applies within two seconds, and to a running transfer after its present wait. Each gateway
+counts separately, so three gateways allow three times the rate. Uploads and downloads count together.
 A request obeys all limits that count it. One that would wait over 10 s gets 503 SlowDown.
 
 A rate that you set here replaces the one that [rates] in gateway.toml gives that user, role or

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -358,7 +359,7 @@ func (r identityReader) claimed(ctx context.Context, o *origin) (who *iam.Identi
 		who = &iam.Identity{Kind: iam.Session, Account: a, ARN: SessionARN(a, p.Name, claims.Session), Role: iam.ARN(a, "role", p.Path, p.Name), ID: p.Id + ":" + claims.Session}
 		who.HolderID = o.holderID()
 		for _, role := range o.roles {
-			who.RoleIDs = append(who.RoleIDs, role.Id)
+			who.RoleIDs = append(slices.DeleteFunc(who.RoleIDs, func(id string) bool { return id == role.Id }), role.Id) // a chain can repeat one
 		}
 		err = r.empower(ctx, a, p, who)
 	case session.OfExternal:
