@@ -27,6 +27,7 @@ import (
 //
 // Read may be called by one goroutine at a time.
 type body struct {
+	paced
 	src    io.Reader
 	chunks *sigv4.ChunkReader // nil if not aws-chunked
 	length int64              // user bytes, -1 if nobody said
@@ -146,7 +147,7 @@ func (c *call) bodyLength() (int64, error) {
 // something else than the body.
 func (c *call) newBody(length int64, ownSums bool) error {
 	h, p := c.r.Header, &c.auth.Payload
-	b := &body{length: length}
+	b := &body{paced: paced{c}, length: length}
 	if sum, ok, err := s3.ParseMD5(h); err != nil {
 		return err
 	} else if ok {

@@ -243,7 +243,7 @@ func postObject(c *call) error {
 	if err != nil {
 		return err
 	}
-	w.Posted = true
+	w.Posted, body.paced = true, paced{c}
 	o, err := c.storeBody(w, body)
 	if err != nil {
 		return err
@@ -289,6 +289,7 @@ func (c *call) formAnswer(fields map[string]string, o *store.Object) error {
 
 // formBody is the file of a form on its way in: a store.Body of unknown length.
 type formBody struct {
+	paced
 	src     io.Reader
 	policy  *s3.PostPolicy
 	seen    int64

@@ -39,12 +39,20 @@ func (c *call) await(limits ...limit) error {
 	return nil
 }
 
+// bytesPerSecond returns the lowest limit of the request's bytes, or 0 if there is none.
+func (c *call) bytesPerSecond() (lowest int64) {
+	for _, l := range c.flowLimits(make([]limit, 0, limitsUsual)) {
+		if rate := int64(l.rate.BytesPerSecond); rate > 0 && (lowest == 0 || rate < lowest) {
+			lowest = rate
+		}
+	}
+	return lowest
+}
+
 // stepBytes returns how many of n bytes may flow at once.
 func (c *call) stepBytes(n int) int {
-	for _, l := range c.flowLimits(make([]limit, 0, limitsUsual)) {
-		if rate := l.rate.BytesPerSecond; rate > 0 {
-			n = min(n, int(min(max(rate/stepsPerSecond, ashlar.KiB), writeStepBytes)))
-		}
+	if rate := c.bytesPerSecond(); rate > 0 {
+		return min(n, int(min(max(rate/stepsPerSecond, ashlar.KiB), writeStepBytes)))
 	}
 	return n
 }
@@ -81,4 +89,14 @@ func (b pacedBody) Read(p []byte) (int, error) {
 		return n, gone
 	}
 	return n, err
+}
+
+// paced is embedded in the bodies that may come from receive. It implements store.Paced, and its zero value has no limit.
+type paced struct{ by *call }
+
+func (p paced) LimitBytesPerSecond() int64 {
+	if p.by == nil {
+		return 0
+	}
+	return p.by.bytesPerSecond()
 }

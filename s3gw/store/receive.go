@@ -25,6 +25,12 @@ type received struct {
 	sum              *Checksum
 }
 
+// Paced is a Body that may be slowed down to a rate limit. The hosts then do not take it for a stalled one.
+type Paced interface {
+	// LimitBytesPerSecond returns the limit, or 0 if there is none.
+	LimitBytesPerSecond() int64
+}
+
 // watched is a body under way: it counts, enforces the maximum, and keeps the
 // body's own error, which says more than what becomes of it further down.
 type watched struct {
@@ -80,8 +86,12 @@ func (s *Store) receive(ctx context.Context, b *catalog.Bucket, key, class strin
 	}
 	w := &watched{body: body, max: max}
 	r := received{Written: stripeio.Written{Began: s.data.Now()}}
+	var pace wire.Pace
+	if paced, ok := body.(Paced); ok {
+		pace.LimitBytesPerSecond = paced.LimitBytesPerSecond()
+	}
 	r.content, err = content.Write(ctx, s.data, wire.WriteRequest{
-		Bucket: b.ID, Key: key, Part: part, Bytes: body.Bytes(), Epoch: m.Epoch, Ack: b.Ack(), Class: rowconv.WriteClass(m, class),
+		Bucket: b.ID, Key: key, Part: part, Bytes: body.Bytes(), Epoch: m.Epoch, Ack: b.Ack(), Class: rowconv.WriteClass(m, class), Pace: pace,
 	}, w, content.Encoding{Key: content.KeyOf(b.ID, key, data), Compress: b.Compresses()})
 	if err != nil {
 		s.data.Discard(ctx, b, key, r.content.Extents)
