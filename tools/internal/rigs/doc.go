@@ -2,7 +2,8 @@
 //
 //   - simulation runs a cluster in virtual time, and seeded makes such a run repeat exactly.
 //   - clustertest starts real clusters. The tests of clusters are sorted by topic into ageing, boot, chaos, cost,
-//     integrity, moves, outage, recovery, snapshots and upgrade. Package released builds an earlier release for them.
+//     flood, integrity, moves, outage, recovery, snapshots and upgrade. Package released builds an earlier release
+//     for them.
 //   - frozen opens stores that earlier releases wrote.
 //   - counterparts tests against real identity providers and key servers, kubernetes tests the chart, and
 //     differential compares an import with its source.
