@@ -31,6 +31,10 @@ type budgetedConn struct {
 	stranger  fairshare.Client // its client before a request
 	share     *fairshare.Connection
 	handshake atomic.Pointer[fairshare.Turn]
+	// open ends with the connection. net/http notices that only when it reads, so a request or
+	// a handshake that waits would keep its memory.
+	open context.Context
+	end  context.CancelFunc
 }
 
 func (l budgetedListener) Accept() (net.Conn, error) {
@@ -39,8 +43,10 @@ func (l budgetedListener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	address, _, _ := net.SplitHostPort(conn.RemoteAddr().String()) // connections without one are one client
-	stranger := fairshare.Client{Account: connecting, User: address}
-	return &budgetedConn{Conn: conn, stranger: stranger, share: l.budget.Add(stranger, func() { conn.Close() })}, nil
+	c := &budgetedConn{Conn: conn, stranger: fairshare.Client{Account: connecting, User: address}}
+	c.open, c.end = context.WithCancel(context.Background())
+	c.share = l.budget.Add(c.stranger, func() { c.end(); conn.Close() })
+	return c, nil
 }
 
 // Write ends the turn of a handshake, whose costly part is done when the server responds.
@@ -52,6 +58,7 @@ func (c *budgetedConn) Write(p []byte) (int, error) {
 func (c *budgetedConn) Close() error {
 	c.handshake.Swap(nil).Release()
 	c.share.Remove()
+	c.end()
 	return c.Conn.Close()
 }
 
@@ -60,6 +67,8 @@ func (s *Server) withHandshakeTurns(settings *tls.Config) *tls.Config {
 	gated := settings.Clone()
 	gated.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		conn := budgeted(hello.Conn)
+		conn.share.Use(conn.stranger) // else the handshakes whose turn is next would be closed first
+		defer conn.share.Idle()
 		turn, err := s.turns.TakeAlways(hello.Context(), conn.stranger)
 		conn.handshake.Store(turn)
 		if err != nil || settings.GetConfigForClient == nil {
@@ -83,8 +92,11 @@ func budgeted(conn net.Conn) *budgetedConn {
 
 type connectionKey struct{}
 
-func connContext(ctx context.Context, conn net.Conn) context.Context {
-	return context.WithValue(tlsgather.ConnContext(ctx, conn), connectionKey{}, budgeted(conn).share)
+func connContext(server context.Context, conn net.Conn) context.Context {
+	c := budgeted(conn)
+	ctx, end := context.WithCancel(server)
+	context.AfterFunc(c.open, end)
+	return context.WithValue(tlsgather.ConnContext(ctx, conn), connectionKey{}, c.share)
 }
 
 // connectionOf returns nil for a request that did not come through Serve.

@@ -16,7 +16,8 @@ func newTurns(load func() float64) *fairshare.Turns {
 	if load == nil {
 		return nil
 	}
-	return fairshare.NewTurns(runtime.GOMAXPROCS(0), load)
+	// While all cores compute, Go polls the network only every 10 ms.
+	return fairshare.NewTurns(runtime.GOMAXPROCS(0)-1, load)
 }
 
 // takeTurn does nothing if the request has had a turn.

@@ -199,3 +199,22 @@ func TestPartsOfARequestWaitEvenIfItsClientHasLeft(t *testing.T) {
 	disperse()
 	waitFor(t, func() bool { return done.Load() == 10 })
 }
+
+func TestARequestEndsWithItsConnection(t *testing.T) {
+	const limit = 4
+	g := start(t, func(o *Options) { o.Limits.Connections = limit })
+	g.server.memory = fairshare.New(2, 100, time.Hour)
+	g.server.memory.Take(t.Context(), fairshare.Client{Account: "one"}, 1)
+	other, _ := g.server.memory.Take(t.Context(), fairshare.Client{Account: "other"}, 1)
+	defer other.Release()
+	upload := head(g.request(t, forms[1], testCall{method: "PUT", target: "/bucket/k", body: "x"}), "Content-Length: 9\r\n")
+	waiting := func(n int64) func() bool {
+		return func() bool { _, waiting := g.server.memory.Load(); return waiting == n }
+	}
+	for i := range int64(limit) {
+		g.sendRaw(t, upload)
+		waitFor(t, waiting(i+1))
+	}
+	g.sendRaw(t, "")
+	waitFor(t, waiting(limit-1))
+}

@@ -120,7 +120,7 @@ func (h *Hold) enter(c Client) (waits bool, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	u := b.join(c)
-	h.user, h.amount = u, min(h.amount, b.size/2)
+	h.user, h.amount = u, min(h.amount, (b.size+1)/2)
 	if len(b.waiting) == 0 && b.fits(u, h.amount) {
 		b.charge(u, h.amount, 0)
 		return false, nil

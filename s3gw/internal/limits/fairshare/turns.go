@@ -12,15 +12,15 @@ const (
 	// sharedFor is how long requests take turns after one came from a different client.
 	sharedFor = 10 * time.Second
 	// assuredTurns is what a user gets even if others hold all turns.
-	assuredTurns = 2
+	assuredTurns = 1
 	// lease is how long a turn counts. A request that takes longer may hang, and must not hold up others.
 	lease = 2 * time.Second
 	// grace is how long a request keeps its turn in a pause. A fast client causes short ones all the time.
 	grace = 10 * time.Millisecond
 
 	adjustEvery = 50 * time.Millisecond
-	// There are fewer turns above the first CPU load, and more below the second.
-	loadHigh, loadLow = 0.9, 0.75
+	// loadMax is the CPU load that the turns may cause. The rest lets a newcomer run at once.
+	loadMax = 0.9
 )
 
 // Turns is a budget of running requests, which shares the CPU. Requests that only compete for it finish no
@@ -87,18 +87,19 @@ func (t *Turns) shared(c Client) bool {
 
 // adjust follows the load, and ends when no request runs.
 func (t *Turns) adjust() {
-	t.load()
+	b, load := t.budget, t.load()
 	for running := true; running; {
 		time.Sleep(adjustEvery)
-		load, b := t.load(), t.budget
+		before := load
+		load = t.load()
 		t.mu.Lock()
 		b.mu.Lock()
 		held := b.size - b.free.amount
 		switch {
-		case load > loadHigh:
+		case load > loadMax:
 			b.resizeLocked(max(t.least, min(b.size, held)*3/4))
-		case load < loadLow && len(b.waiting) > 0:
-			b.resizeLocked(2 * b.size)
+		case len(b.waiting) > 0: // one measurement is too coarse to grow by
+			b.resizeLocked(max(b.size, int64(float64(b.size)*loadMax/max(load, before, loadMax/2))))
 		}
 		running = held > 0
 		t.mu.adjusting = running

@@ -97,7 +97,7 @@ func TestTurnsFollowTheLoad(t *testing.T) {
 		turns.shared(light)
 		var wg sync.WaitGroup
 		keepBusy(ctx, &wg, turns, heavy, 500, func() { time.Sleep(23 * time.Millisecond) })
-		for _, step := range []struct{ percent, running int64 }{{80, 4}, {10, 500}, {80, 500}, {100, 4}} {
+		for _, step := range []struct{ percent, running int64 }{{80, 4}, {10, 500}, {80, 500}, {100, 4}, {60, 500}} {
 			percent.Store(step.percent)
 			time.Sleep(1500 * time.Millisecond)
 			synctest.Wait()
