@@ -117,7 +117,7 @@ func (f *flooder) count(outcome string) {
 	}
 }
 
-// run is one client, which never backs off. It ends with the process.
+// run is one client, which ignores SlowDown. It ends with the process.
 func (f *flooder) run(n int) {
 	if f.manner == stopsInHeaders {
 		f.stopInHeaders()
@@ -129,6 +129,7 @@ func (f *flooder) run(n int) {
 		resp, err := f.send(ctx, c, fmt.Sprint(n, "-", i))
 		if err != nil {
 			f.count(broken)
+			time.Sleep(time.Second) // else the clients' own handshakes would use up the CPU that they share with the server
 			continue
 		}
 		f.count(strconv.Itoa(resp.StatusCode))
