@@ -3,6 +3,7 @@ package s3
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"hash"
 	"maps"
 	"net/http"
 	"slices"
@@ -64,7 +65,8 @@ func ParseLifecycleFor(doc []byte, minio bool, classes []string) (*lifecycle.Con
 		return nil, err
 	}
 	c := &lifecycle.Config{}
-	ids := map[string]bool{}
+	ids, docHash := map[string]bool{}, sha256.New()
+	docHash.Write(doc)
 	for i, n := range root.children {
 		if n.name != "Rule" {
 			return nil, malformed("element " + n.name)
@@ -74,8 +76,12 @@ func ParseLifecycleFor(doc []byte, minio bool, classes []string) (*lifecycle.Con
 			return nil, err
 		}
 		if r.ID == "" { // the same document gets the same ids
-			sum := sha256.Sum256(strconv.AppendInt(slices.Clone(doc), int64(i), 10))
-			r.ID = hex.EncodeToString(sum[:16])
+			h, err := docHash.(hash.Cloner).Clone()
+			if err != nil {
+				return nil, err
+			}
+			h.Write(strconv.AppendInt(nil, int64(i), 10))
+			r.ID = hex.EncodeToString(h.Sum(nil)[:16])
 		}
 		if ids[r.ID] {
 			return nil, E(InvalidArgument, "Rule ID must be unique. Found same ID for more than one rule")

@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"strings"
 	"testing"
@@ -45,6 +46,20 @@ func TestLargestListOfPartsIsWithinTheBounds(t *testing.T) {
 	if parts, err := ParseComplete(append(doc, "</CompleteMultipartUpload>"...)); len(parts) != 10000 {
 		t.Fatal(len(parts), err)
 	}
+}
+
+func TestRulesWithoutIDsShareOnePassOverTheDocument(t *testing.T) {
+	const rule = "<Rule><Status>Enabled</Status><Prefix>p</Prefix><Expiration><Days>1</Days></Expiration></Rule>"
+	doc := []byte("<LifecycleConfiguration>" + strings.Repeat(rule, 1000) + "</LifecycleConfiguration>")
+	alloctest.AtMost(t, DocumentMemory(int64(len(doc))), func() {
+		c, err := ParseLifecycleFor(doc, false, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if sum := sha256.Sum256(fmt.Appendf(nil, "%s999", doc)); c.Rules[999].ID != fmt.Sprintf("%x", sum[:16]) {
+			t.Errorf("the last rule's id is %s", c.Rules[999].ID)
+		}
+	})
 }
 
 // FuzzDocumentMemory repeats any text inside any other, since a short input cannot show a cost.

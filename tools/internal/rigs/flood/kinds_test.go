@@ -127,7 +127,7 @@ func kinds() []kind {
 		{name: "listings", clients: 2000, want: "200", call: listing},
 		{name: "DeleteObjects", clients: 50, want: "200", call: document("POST", guarded, "delete", keys)},
 		{name: "completions", clients: 100, want: "404", call: parts},
-		{name: "lifecycle rules", clients: 50, want: sent, call: document("PUT", guarded, "lifecycle", rules)},
+		{name: "lifecycle rules", clients: 50, want: "200", call: document("PUT", guarded, "lifecycle", rules)},
 		{name: "bulk writes", clients: 50, want: sent, call: bulkOf(guarded, bulk.ObjectsMax)},
 		{name: "IAM forms", clients: 500, want: "200", call: iamForm(api.FormBytesMax)},
 		{name: "slow uploads", clients: 4800, want: sent, call: on("PUT", "put/"), zeros: 120 * ashlar.KiB, numbered: true, manner: sendsSlowly},
