@@ -97,7 +97,7 @@ func runFlooder(text string) error {
 		f.call.Length, f.call.SHA256 = int64(len(f.call.Body)), sum[:]
 	}
 	if f.manner != eager {
-		f.arrivedAt = o.Clients / 2
+		f.arrivedAt = min(o.Clients/2, 2000) // a gateway may accept no more
 	}
 	for n := range o.Clients {
 		go f.run(n)
