@@ -37,11 +37,7 @@ func (cs *Connections) Add(c Client, close func()) *Connection {
 	b.mu.Lock()
 	conn.joinLocked(c)
 	if b.free.amount < 0 {
-		for other := range cs.of[b.heaviest()] {
-			if surplus == nil || other.rank.Load() < surplus.rank.Load() {
-				surplus = other
-			}
-		}
+		surplus = leastUsed(cs.of[b.heaviest()])
 		surplus.leaveLocked()
 	}
 	b.mu.Unlock()
@@ -49,6 +45,21 @@ func (cs *Connections) Add(c Client, close func()) *Connection {
 		surplus.close()
 	}
 	return conn
+}
+
+// leastUsed compares only a random sample, because other clients' new connections wait meanwhile.
+func leastUsed(all map[*Connection]bool) (found *Connection) {
+	left := 64
+	for c := range all {
+		if found == nil || c.rank.Load() < found.rank.Load() {
+			found = c
+		}
+		left--
+		if left == 0 {
+			break
+		}
+	}
+	return found
 }
 
 // Use says that the connection carries a request of the client. It stays that client's when it is idle again.

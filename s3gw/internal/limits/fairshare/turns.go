@@ -21,6 +21,8 @@ const (
 	adjustEvery = 50 * time.Millisecond
 	// loadMax is the CPU load that the turns may cause. The rest lets a newcomer run at once.
 	loadMax = 0.9
+	// peakDecay keeps a short lull, such as a slow flush, from admitting many long requests.
+	peakDecay = 0.95
 )
 
 // Turns is a budget of running requests, which shares the CPU. Requests that only compete for it finish no
@@ -87,19 +89,19 @@ func (t *Turns) shared(c Client) bool {
 
 // adjust follows the load, and ends when no request runs.
 func (t *Turns) adjust() {
-	b, load := t.budget, t.load()
+	b, peak := t.budget, t.load()
 	for running := true; running; {
 		time.Sleep(adjustEvery)
-		before := load
-		load = t.load()
+		load := t.load()
+		peak = max(load, peak*peakDecay)
 		t.mu.Lock()
 		b.mu.Lock()
 		held := b.size - b.free.amount
 		switch {
 		case load > loadMax:
 			b.resizeLocked(max(t.least, min(b.size, held)*3/4))
-		case len(b.waiting) > 0: // one measurement is too coarse to grow by
-			b.resizeLocked(max(b.size, int64(float64(b.size)*loadMax/max(load, before, loadMax/2))))
+		case len(b.waiting) > 0:
+			b.resizeLocked(max(b.size, int64(float64(b.size)*loadMax/max(peak, loadMax/2))))
 		}
 		running = held > 0
 		t.mu.adjusting = running

@@ -99,7 +99,7 @@ func TestTurnsFollowTheLoad(t *testing.T) {
 		keepBusy(ctx, &wg, turns, heavy, 500, func() { time.Sleep(23 * time.Millisecond) })
 		for _, step := range []struct{ percent, running int64 }{{80, 4}, {10, 500}, {80, 500}, {100, 4}, {60, 500}} {
 			percent.Store(step.percent)
-			time.Sleep(1500 * time.Millisecond)
+			time.Sleep(1900 * time.Millisecond)
 			synctest.Wait()
 			if held, _ := turns.Load(); held != step.running {
 				t.Errorf("%d requests run at %d %%, want %d", held, step.percent, step.running)
