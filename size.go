@@ -28,13 +28,13 @@ var sizeUnits = []struct {
 }{
 	{"KiB", KiB}, {"MiB", MiB}, {"GiB", GiB}, {"TiB", TiB},
 	{"Ki", KiB}, {"Mi", MiB}, {"Gi", GiB}, {"Ti", TiB},
-	{"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"TB", 1e12},
+	{"kB", 1e3}, {"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"TB", 1e12},
 	{"K", KiB}, {"M", MiB}, {"G", GiB}, {"T", TiB}, {"B", 1}, {"", 1},
 }
 
 // ParseSize reads a positive number of bytes, with or without a unit. KiB to TiB are powers of two,
-// and so are Ki to Ti and K to T. KB to TB are powers of ten, as on the label of a disk. A fraction such as
-// 1.5GiB is calculated exactly, and then rounded down to whole bytes.
+// and so are Ki to Ti and K to T. kB (or KB) to TB are powers of ten, as on the label of a disk.
+// A fraction such as 1.5GiB is calculated exactly, and then rounded down to whole bytes.
 func ParseSize(s string) (int64, error) {
 	for _, u := range sizeUnits {
 		number, ok := strings.CutSuffix(s, u.suffix)

@@ -20,3 +20,11 @@ func TestParseSizeOfKubernetes(t *testing.T) {
 		}
 	}
 }
+
+func TestAKilobyteHasBothSpellings(t *testing.T) {
+	for _, text := range []string{"500kB", "500KB", "500 kB"} {
+		if got, err := ParseSize(text); got != 500_000 || err != nil {
+			t.Errorf("%s is %d, %v", text, got, err)
+		}
+	}
+}
