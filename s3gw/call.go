@@ -282,7 +282,8 @@ func (c *call) fail(err error) {
 		c.writeHead(http.StatusNotModified)
 		return
 	}
-	_ = c.takeTurn()    // rejections cost CPU too; a client that left is seen by the server
+	// Rejections cost CPU too. A client that left is seen by the server.
+	_ = c.takeTurn(c.s.turns.TakeToReject)
 	clear(c.w.Header()) // an object's headers say nothing about an error
 	c.identify()
 	c.setCORS()

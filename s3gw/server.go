@@ -197,9 +197,9 @@ type Options struct {
 	// Issuers are the identity providers whose tokens AssumeRoleWithWebIdentity may be
 	// given, by URL. An account must accept a provider too.
 	Issuers   []string
-	providers *signon.Providers // of single sign-on, set by Main
-	signOn    *signon.Service   // set by Run
-	cpuLoad   func() float64    // set by Run; without it, requests take no turns
+	providers *signon.Providers          // of single sign-on, set by Main
+	signOn    *signon.Service            // set by Run
+	cpuLoad   func() (busy, own float64) // set by Run; without it, requests take no turns
 	// Rates bounds what users and buckets may ask for. Nil has no bounds.
 	Rates *Rates
 	// Metrics receives the gateway's collectors. Nil keeps them private.

@@ -12,7 +12,7 @@ import (
 // from before its authorization, and pauses it while it waits for its client, a rate or memory.
 
 // newTurns returns nil for a gateway that does not know its CPU load.
-func newTurns(load func() float64) *fairshare.Turns {
+func newTurns(load func() (busy, own float64)) *fairshare.Turns {
 	if load == nil {
 		return nil
 	}
@@ -21,11 +21,11 @@ func newTurns(load func() float64) *fairshare.Turns {
 }
 
 // takeTurn does nothing if the request has had a turn.
-func (c *call) takeTurn() (err error) {
+func (c *call) takeTurn(take func(context.Context, fairshare.Client) (*fairshare.Turn, error)) (err error) {
 	if !c.hadTurn && c.bulk == nil {
 		c.hadTurn = true
 		c.turn.Release()
-		c.turn, err = c.s.turns.Take(c.ctx, c.owner())
+		c.turn, err = take(c.ctx, c.owner())
 	}
 	return err
 }
@@ -42,7 +42,7 @@ func (c *call) begin(bytes int64) error {
 	if err := c.reserve(bytes); err != nil {
 		return err
 	}
-	return c.takeTurn()
+	return c.takeTurn(c.s.turns.Take)
 }
 
 // paused runs a step that may wait for something other than the CPU.

@@ -3,7 +3,9 @@ package s3gw
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -34,6 +36,11 @@ func (g *gateway) sendRaw(t *testing.T, text string) net.Conn {
 	return conn
 }
 
+// twoTurns never grow, because every request seems to be infinitely costly.
+func twoTurns() *fairshare.Turns {
+	return fairshare.NewTurns(2, func() (busy, own float64) { return 1, math.Inf(1) })
+}
+
 // crowdSize requests share two turns.
 const crowdSize = 50
 
@@ -58,7 +65,7 @@ func crowd(t *testing.T, turns *fairshare.Turns, c fairshare.Client) (leave func
 // A request whose client has left gets as far as its first wait. It would crash if it reached the store.
 func TestEveryRouteWaitsForItsTurn(t *testing.T) {
 	g := start(t, func(o *Options) { o.Backend = untouched{} })
-	g.server.turns = fairshare.NewTurns(2, func() float64 { return 1 })
+	g.server.turns = twoTurns()
 	defer crowd(t, g.server.turns, fairshare.Client{Account: testAccount, User: iam.RootOf(&iam.Account{ID: testAccount}).ARN})()
 	left, leave := context.WithCancel(t.Context())
 	leave()
@@ -78,7 +85,7 @@ func TestHandshakesTakeTurns(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := New(Options{Backend: untouched{}, Credentials: keyring{}})
-	s.turns = fairshare.NewTurns(2, func() float64 { return 1 })
+	s.turns = twoTurns()
 	ctx, stop := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -98,7 +105,7 @@ func TestHandshakesTakeTurns(t *testing.T) {
 
 func TestRejectionsWaitForTheirClientsTurn(t *testing.T) {
 	g := start(t).withBucket(t, "bucket")
-	g.server.turns = fairshare.NewTurns(2, func() float64 { return 1 })
+	g.server.turns = twoTurns()
 	leave := crowd(t, g.server.turns, fairshare.Client{Account: unverified, User: "127.0.0.1"})
 	rejected := g.sendRaw(t, "GET /bucket HTTP/1.1\r\nHost: h\r\nAuthorization: wrong\r\n\r\n")
 	waitFor(t, func() bool { return g.server.inflight.Load() == 1 })
@@ -113,7 +120,7 @@ func TestRejectionsWaitForTheirClientsTurn(t *testing.T) {
 func TestSlowClientsHoldNoTurns(t *testing.T) {
 	const each = 20 // if they kept their turns, each kind would take 20 s
 	g := start(t, func(o *Options) { o.Credentials = cast(t) }).withBucket(t, "bucket")
-	g.server.turns = fairshare.NewTurns(2, func() float64 { return 1 })
+	g.server.turns = twoTurns()
 	g.do(t, testCall{method: "PUT", target: "/bucket/big", body: strings.Repeat("x", 16*ashlar.MiB)}).want(t, 200, "")
 	for _, stalled := range []string{
 		head(g.request(t, forms[1], testCall{method: "PUT", target: "/bucket/k", body: "x"}), "Content-Length: 1048576\r\n"),
@@ -191,7 +198,7 @@ func TestSignedFormsShareNoMemoryWithStrangers(t *testing.T) {
 func TestPartsOfARequestWaitEvenIfItsClientHasLeft(t *testing.T) {
 	left, leave := context.WithCancel(t.Context())
 	leave()
-	c := &call{s: &Server{turns: fairshare.NewTurns(2, func() float64 { return 1 })}, ctx: left}
+	c := &call{s: &Server{turns: twoTurns()}, ctx: left}
 	disperse := crowd(t, c.s.turns, c.owner())
 	var done atomic.Int64
 	go c.eachInTurn(10, 3, func(int) { done.Add(1) })
@@ -217,4 +224,44 @@ func TestARequestEndsWithItsConnection(t *testing.T) {
 	}
 	g.sendRaw(t, "")
 	waitFor(t, waiting(limit-1))
+}
+
+func TestAWaitForATurnEndsWithItsConnection(t *testing.T) {
+	web := httptest.NewTLSServer(nil) // for its certificate
+	defer web.Close()
+	for account, settings := range map[string]*tls.Config{connecting: web.TLS, unverified: nil} {
+		t.Run(account, func(t *testing.T) {
+			ln, err := net.Listen("tcp", "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			s := New(Options{Backend: untouched{}, Credentials: keyring{}, Limits: Limits{Connections: 2, ShutdownGrace: time.Millisecond}})
+			s.turns = twoTurns()
+			ctx, stop := context.WithCancel(t.Context())
+			var wg sync.WaitGroup
+			defer wg.Wait()
+			defer stop()
+			wg.Go(func() { s.Serve(ctx, Door{ln, settings}) })
+			defer crowd(t, s.turns, fairshare.Client{Account: account, User: "127.0.0.1"})()
+			g := &gateway{addr: ln.Addr().String()}
+			queued := func(n int64) func() bool {
+				return func() bool { held, waiting := s.turns.Load(); return held+waiting == crowdSize+n }
+			}
+			for i := range int64(2) {
+				if settings == nil {
+					g.sendRaw(t, "PUT /bucket/k HTTP/1.1\r\nHost: h\r\nAuthorization: wrong\r\nContent-Length: 9\r\n\r\n")
+				} else {
+					conn := tls.Client(g.sendRaw(t, ""), &tls.Config{ServerName: "example.com"})
+					wg.Go(func() { conn.HandshakeContext(ctx) })
+				}
+				waitFor(t, queued(i+1))
+			}
+			other, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}).Dial("tcp", g.addr)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer other.Close()
+			waitFor(t, queued(1))
+		})
+	}
 }

@@ -25,8 +25,8 @@ type sample struct {
 	busy, total int64 // in the kernel's ticks
 }
 
-// Load returns the busy share since its last call, from 0 to 1.
-func (m *Meter) Load() float64 {
+// Load returns two shares since its last call, from 0 to 1: what is busy, and what this process uses.
+func (m *Meter) Load() (busy, own float64) {
 	var usage unix.Rusage
 	var allowed unix.CPUSet
 	// What cannot be read stays zero, which counts as idle.
@@ -34,15 +34,15 @@ func (m *Meter) Load() float64 {
 	stat, _ := os.ReadFile("/proc/stat")
 	now := sample{at: time.Now(), own: time.Duration(usage.Utime.Nano() + usage.Stime.Nano())}
 	now.busy, now.total = ticks(string(stat), allowed.IsSet)
-	load := now.since(m.last, runtime.GOMAXPROCS(0))
+	busy, own = now.since(m.last, runtime.GOMAXPROCS(0))
 	m.last = now
-	return load
+	return busy, own
 }
 
-func (s sample) since(earlier sample, cores int) float64 {
-	own := float64(s.own-earlier.own) / float64(max(s.at.Sub(earlier.at), 1)) / float64(cores)
+func (s sample) since(earlier sample, cores int) (busy, own float64) {
+	own = float64(s.own-earlier.own) / float64(max(s.at.Sub(earlier.at), 1)) / float64(cores)
 	machine := float64(s.busy-earlier.busy) / float64(max(s.total-earlier.total, 1))
-	return min(max(own, machine), 1)
+	return min(max(own, machine), 1), min(own, 1)
 }
 
 // isBusy has the columns of /proc/stat: user, nice, system, idle, iowait, irq, softirq and steal.

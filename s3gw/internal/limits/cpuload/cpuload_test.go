@@ -15,20 +15,20 @@ func TestOnlyAllowedCPUsCount(t *testing.T) {
 func TestTheBusierOfProcessAndMachineCounts(t *testing.T) {
 	before := sample{at: time.Unix(1, 0), own: time.Hour, busy: 500, total: 1000}
 	for _, c := range []struct {
-		own         time.Duration
-		busy, total int64
-		want        float64
-	}{{time.Second, 75, 100, 0.75}, {3 * time.Second, 3, 6400, 0.75}, {time.Second, 0, 0, 0.25}, {5 * time.Second, 0, 0, 1}} {
+		own           time.Duration
+		busy, total   int64
+		want, wantOwn float64
+	}{{time.Second, 75, 100, 0.75, 0.25}, {3 * time.Second, 3, 6400, 0.75, 0.75}, {time.Second, 0, 0, 0.25, 0.25}, {5 * time.Second, 0, 0, 1, 1}} {
 		now := sample{time.Unix(2, 0), before.own + c.own, before.busy + c.busy, before.total + c.total}
-		if got := now.since(before, 4); got != c.want {
-			t.Errorf("%+v: %v", c, got)
+		if got, own := now.since(before, 4); got != c.want || own != c.wantOwn {
+			t.Errorf("%+v: %v and %v", c, got, own)
 		}
 	}
 }
 
 func TestThisMachineCanBeRead(t *testing.T) {
 	var m Meter
-	if load := m.Load(); load <= 0 || load > 1 || m.last.total == 0 {
+	if load, own := m.Load(); own <= 0 || load < own || load > 1 || m.last.total == 0 {
 		t.Errorf("load %v from %+v", load, m.last)
 	}
 }

@@ -261,6 +261,10 @@ func (b *Budget) Size() int64 {
 func (b *Budget) Load() (held, waiting int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	return b.loadLocked()
+}
+
+func (b *Budget) loadLocked() (held, waiting int64) {
 	for _, u := range b.waiting {
 		waiting += u.places
 	}

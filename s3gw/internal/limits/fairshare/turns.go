@@ -5,6 +5,7 @@ import (
 	"math"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -23,17 +24,28 @@ const (
 	loadMax = 0.9
 	// peakDecay keeps a short lull, such as a slow flush, from admitting many long requests.
 	peakDecay = 0.95
+	// causedMax is how many times its own load the process may cause on its machine, for example in the daemon.
+	// The rest comes from elsewhere, and fewer turns would not lessen it.
+	causedMax = 10
+	// Cheap requests cost several times more if they cannot share flushes and packets. So whatever the load,
+	// all run if together they keep the process's cores busy for at most ordinaryWork, and are at most
+	// ordinaryMax for each of the least turns. More are a flood, of which floodWork runs.
+	ordinaryWork, floodWork = 25 * time.Millisecond, 2 * time.Millisecond
+	ordinaryMax             = 192
+	// costDecay averages the cost of a request over several adjustments, because requests end in batches.
+	costDecay = 0.75
 )
 
-// Turns is a budget of running requests, which shares the CPU. Requests that only compete for it finish no
-// sooner together than one after another, and in a queue they do not delay other clients. But requests that
-// wait for disks should all run. So the number of turns follows the CPU load.
+// Turns is a budget of running requests, which shares the CPU. Costly requests finish no sooner together
+// than one after another, and in a queue they do not delay other clients. But requests that wait for disks
+// should all run. So the number of turns follows the CPU load, and the cost of a request.
 //
 // A client that is alone needs no turn, and with a nil Turns nobody does.
 type Turns struct {
 	budget *Budget
 	least  int64
-	load   func() float64
+	load   func() (busy, own float64)
+	begun  atomic.Int64 // by Take since the last adjustment
 
 	mu struct {
 		sync.Mutex
@@ -43,9 +55,9 @@ type Turns struct {
 	}
 }
 
-// NewTurns returns a budget of at least that many turns. Load returns the busy share of the CPU since
-// its last call. It is not called concurrently.
-func NewTurns(least int, load func() float64) *Turns {
+// NewTurns returns a budget of at least that many turns. Load returns the shares of the CPU that were busy,
+// and that this process has used, since its last call. It is not called concurrently.
+func NewTurns(least int, load func() (busy, own float64)) *Turns {
 	// The queue needs no bounds: it always moves, and the memory for requests limits its length.
 	t := &Turns{budget: New(0, math.MaxInt32, math.MaxInt64), least: max(int64(least), assuredTurns), load: load}
 	t.budget.assured = assuredTurns
@@ -55,6 +67,15 @@ func NewTurns(least int, load func() float64) *Turns {
 
 // Take waits until a request of the client may run. It fails only with the context's error.
 func (t *Turns) Take(ctx context.Context, c Client) (*Turn, error) {
+	turn, err := t.TakeToReject(ctx, c)
+	if turn != nil {
+		t.begun.Add(1)
+	}
+	return turn, err
+}
+
+// TakeToReject is Take for a rejection. Those gain nothing from running together, so they earn no more turns.
+func (t *Turns) TakeToReject(ctx context.Context, c Client) (*Turn, error) {
 	if t == nil || !t.shared(c) {
 		return nil, nil
 	}
@@ -87,27 +108,54 @@ func (t *Turns) shared(c Client) bool {
 	return time.Until(t.mu.sharedUntil) > 0
 }
 
-// adjust follows the load, and ends when no request runs.
+// adjust follows the load and the cost of a request, and ends when requests have ceased.
 func (t *Turns) adjust() {
-	b, peak := t.budget, t.load()
+	b := t.budget
+	peak, _ := t.load()
+	byLoad := b.Size()
+	var recent cost
 	for running := true; running; {
 		time.Sleep(adjustEvery)
-		load := t.load()
+		busy, own := t.load()
+		begun := t.begun.Swap(0)
+		recent.add(begun, own)
+		load := min(busy, causedMax*max(own, recent.own))
 		peak = max(load, peak*peakDecay)
 		t.mu.Lock()
 		b.mu.Lock()
-		held := b.size - b.free.amount
+		held, waiting := b.loadLocked()
 		switch {
 		case load > loadMax:
-			b.resizeLocked(max(t.least, min(b.size, held)*3/4))
-		case len(b.waiting) > 0:
-			b.resizeLocked(max(b.size, int64(float64(b.size)*loadMax/max(peak, loadMax/2))))
+			byLoad = max(t.least, min(byLoad, held)*3/4)
+		case waiting > 0:
+			byLoad = max(byLoad, int64(float64(byLoad)*loadMax/max(peak, loadMax/2)))
 		}
-		running = held > 0
+		// The waiting requests may cost more than the recent ones, so they are admitted in steps.
+		byCost := min(recent.turnsFor(held+waiting, ordinaryMax*t.least), b.size+min(b.size, 2*waiting))
+		b.resizeLocked(max(byLoad, byCost))
+		running = held+begun > 0
 		t.mu.adjusting = running
 		b.mu.Unlock()
 		t.mu.Unlock()
 	}
+}
+
+// cost is a moving average of the requests that began in an adjustment, and of the process's load.
+type cost struct{ begun, own float64 }
+
+func (c *cost) add(begun int64, own float64) {
+	c.begun = costDecay*c.begun + (1-costDecay)*float64(begun)
+	c.own = costDecay*c.own + (1-costDecay)*own
+}
+
+// turnsFor returns the turns that so many running and waiting requests get even on a busy CPU.
+func (c *cost) turnsFor(requests, most int64) int64 {
+	// On an idle process the quotient means nothing, and the turns grow anyway.
+	perSecond := c.begun / adjustEvery.Seconds() / max(c.own, loadMax/causedMax)
+	if ordinary := min(most, int64(perSecond*ordinaryWork.Seconds())); requests <= ordinary {
+		return min(ordinary, 2*requests) // the budget keeps a reserve
+	}
+	return int64(perSecond * floodWork.Seconds())
 }
 
 func (b *Budget) resizeLocked(size int64) {

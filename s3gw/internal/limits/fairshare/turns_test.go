@@ -13,18 +13,18 @@ import (
 var heavy, light = Client{"heavy", "u"}, Client{"light", "u"}
 
 // inBubble runs a test in virtual time, with four turns on a CPU with that load. It must release its turns.
-func inBubble(t *testing.T, load func() float64, test func(*testing.T, *Turns)) {
+func inBubble(t *testing.T, load func() (busy, own float64), test func(*testing.T, *Turns)) {
 	synctest.Test(t, func(t *testing.T) {
 		turns := NewTurns(4, load)
 		test(t, turns)
-		time.Sleep(2 * adjustEvery)
+		time.Sleep(3 * adjustEvery)
 		if held, waiting := turns.Load(); held != 0 || waiting != 0 || len(turns.budget.accounts) != 0 {
 			t.Errorf("%d turns are left, and %d requests wait", held, waiting)
 		}
 	})
 }
 
-func saturated() float64 { return 1 }
+func saturated() (busy, own float64) { return 1, 1 }
 
 // keepBusy keeps n requests of a client in flight until the context ends.
 func keepBusy(ctx context.Context, wg *sync.WaitGroup, turns *Turns, c Client, n int, serve func()) {
@@ -92,7 +92,8 @@ func TestAFloodHardlyDelaysAnotherClient(t *testing.T) {
 
 func TestTurnsFollowTheLoad(t *testing.T) {
 	var percent atomic.Int64
-	inBubble(t, func() float64 { return float64(percent.Load()) / 100 }, func(t *testing.T, turns *Turns) {
+	load := func() (busy, own float64) { busy = float64(percent.Load()) / 100; return busy, busy }
+	inBubble(t, load, func(t *testing.T, turns *Turns) {
 		ctx, cancel := context.WithCancel(t.Context())
 		turns.shared(light)
 		var wg sync.WaitGroup
@@ -106,6 +107,59 @@ func TestTurnsFollowTheLoad(t *testing.T) {
 			}
 		}
 		cancel()
+		wg.Wait()
+	})
+}
+
+// The machine is always busy. Each request waits for a disk, and uses a share of the process's cores.
+func TestABusyMachineLimitsOnlyCostlyRequests(t *testing.T) {
+	for _, c := range []struct {
+		what          string
+		cost, waits   time.Duration
+		clients, want int64
+	}{
+		{"cheap requests", 100 * time.Microsecond, 7 * time.Millisecond, 64, 64},
+		{"a process that is nearly idle", time.Millisecond, 490 * time.Millisecond, 32, 32},
+		{"a flood of cheap requests", 100 * time.Microsecond, 7 * time.Millisecond, 500, 18}, // 20, less the reserve
+		{"costly requests", 5 * time.Millisecond, 23 * time.Millisecond, 64, 4},
+	} {
+		var running atomic.Int64
+		load := func() (busy, own float64) {
+			return 1, min(1, float64(running.Load())*c.cost.Seconds()/c.waits.Seconds())
+		}
+		inBubble(t, load, func(t *testing.T, turns *Turns) {
+			ctx, cancel := context.WithCancel(t.Context())
+			turns.shared(light)
+			var wg sync.WaitGroup
+			keepBusy(ctx, &wg, turns, heavy, int(c.clients), func() { running.Add(1); time.Sleep(c.waits); running.Add(-1) })
+			time.Sleep(3*time.Second + time.Microsecond)
+			synctest.Wait()
+			if n := running.Load(); n != c.want {
+				t.Errorf("%s: %d run, want %d", c.what, n, c.want)
+			}
+			cancel()
+			wg.Wait()
+		})
+	}
+}
+
+func TestRejectionsEarnNoTurns(t *testing.T) {
+	inBubble(t, saturated, func(t *testing.T, turns *Turns) {
+		turns.shared(light)
+		var wg sync.WaitGroup
+		for range 20 {
+			wg.Go(func() {
+				for range 200 {
+					turn, _ := turns.TakeToReject(t.Context(), heavy)
+					time.Sleep(time.Millisecond)
+					turn.Release()
+				}
+			})
+		}
+		time.Sleep(10 * adjustEvery)
+		if size := turns.budget.Size(); size != 4 {
+			t.Errorf("there are %d turns", size)
+		}
 		wg.Wait()
 	})
 }
