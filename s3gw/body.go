@@ -169,7 +169,7 @@ func (c *call) newBody(length int64, ownSums bool) error {
 		b.sha, b.wantSHA = pooledHash(&shaPool), p.SHA256
 	}
 	c.s.gathers.ReadAhead(c.r.Context(), length)
-	b.src = c.receiveInTurn(c.route.body == dataBody || c.route.body == siteBody)
+	b.src = c.receive()
 	if p.Chunked() {
 		b.chunks = sigv4.NewChunkReader(b.src, p, length)
 		b.src = b.chunks

@@ -97,14 +97,11 @@ func (c *call) reserve(bytes int64) (err error) {
 	owner := c.owner()
 	connectionOf(c.ctx).Use(owner)
 	c.memory.Release()
-	c.turn.Pause()
 	c.memory, err = c.s.memory.Take(c.ctx, owner, requestBytes+bytes)
 	if errors.Is(err, fairshare.ErrBusy) {
 		return c.memoryUsedUp()
-	} else if err != nil {
-		return err
 	}
-	return c.turn.Await(c.ctx)
+	return err
 }
 
 // reserveForRoute comes after authorization and the rates, so that a request that waits or is denied holds little.

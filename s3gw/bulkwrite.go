@@ -67,7 +67,6 @@ func (c *call) writeAll() ([]bulk.Result, error) {
 	if _, err := body.ReadFrom(c.body); err != nil {
 		return nil, err
 	}
-	c.turn.Release() // the bulk writes that it waits for need turns
 	if err := c.s.bulks.Acquire(c.ctx, 1); err != nil {
 		return nil, err
 	}
@@ -77,7 +76,7 @@ func (c *call) writeAll() ([]bulk.Result, error) {
 		return nil, s3.E(s3.InvalidRequest, "The bulk write is invalid: "+err.Error()+".")
 	}
 	shared, results := store.NewSharedCommits(), make([]bulk.Result, len(objects))
-	c.eachInTurn(len(objects), bulkWritesAtOnce, func(i int) { results[i] = c.writeOne(shared, &objects[i]).bulkResult() })
+	each(len(objects), bulkWritesAtOnce, func(i int) { results[i] = c.writeOne(shared, &objects[i]).bulkResult() })
 	return results, nil
 }
 

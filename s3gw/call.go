@@ -72,9 +72,6 @@ type call struct {
 	prepaid  bool            // its bytes were charged as those of an archive
 	memory   *fairshare.Hold // nil until reserve, and for an object of a bulk write
 
-	turn    *fairshare.Turn // nil while its client is alone
-	hadTurn bool
-
 	doc   *document // the body as a document, once it was read
 	known map[s3.Bucket]*access
 	// subjects are the objects that rights were judged by. The keys of a
@@ -248,7 +245,6 @@ func (c *call) sendDocument(status int, contentType string, doc []byte) {
 	c.set("Content-Length", strconv.Itoa(len(doc)))
 	c.writeHead(status)
 	if c.r.Method != http.MethodHead {
-		c.turn.Pause()
 		c.memory.Shrink(requestBytes + int64(cap(doc))) // the client may take its time
 		c.charge(len(doc))                              // its next request waits
 		n, _ := c.w.Write(doc)                          // a client that left is seen by the server
@@ -282,8 +278,6 @@ func (c *call) fail(err error) {
 		c.writeHead(http.StatusNotModified)
 		return
 	}
-	// Rejections cost CPU too. A client that left is seen by the server.
-	_ = c.takeTurn(c.s.turns.TakeToReject)
 	clear(c.w.Header()) // an object's headers say nothing about an error
 	c.identify()
 	c.setCORS()
@@ -338,7 +332,6 @@ func (c *call) finish() {
 		s.inflight.Add(-1)
 	}
 	c.memory.Release()
-	defer c.turn.Release()
 	if !c.writeBy.IsZero() {
 		http.NewResponseController(c.w).SetWriteDeadline(time.Time{})
 	}

@@ -2,9 +2,7 @@ package s3gw
 
 import (
 	"context"
-	"crypto/tls"
 	"net"
-	"sync/atomic"
 
 	"ashlar"
 	"ashlar/s3gw/internal/https/tlsgather"
@@ -28,11 +26,9 @@ type budgetedListener struct {
 
 type budgetedConn struct {
 	net.Conn
-	stranger  fairshare.Client // its client before a request
-	share     *fairshare.Connection
-	handshake atomic.Pointer[fairshare.Turn]
-	// open ends with the connection. net/http notices that only when it reads, so a request or
-	// a handshake that waits would keep its memory.
+	share *fairshare.Connection
+	// open ends with the connection. net/http notices that only when it reads, so a request that
+	// waits would keep its memory.
 	open context.Context
 	end  context.CancelFunc
 }
@@ -43,40 +39,16 @@ func (l budgetedListener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	address, _, _ := net.SplitHostPort(conn.RemoteAddr().String()) // connections without one are one client
-	c := &budgetedConn{Conn: conn, stranger: fairshare.Client{Account: connecting, User: address}}
+	c := &budgetedConn{Conn: conn}
 	c.open, c.end = context.WithCancel(context.Background())
-	c.share = l.budget.Add(c.stranger, func() { c.end(); conn.Close() })
+	c.share = l.budget.Add(fairshare.Client{Account: connecting, User: address}, func() { c.end(); conn.Close() })
 	return c, nil
 }
 
-// Write ends the turn of a handshake, whose costly part is done when the server responds.
-func (c *budgetedConn) Write(p []byte) (int, error) {
-	c.handshake.Swap(nil).Release()
-	return c.Conn.Write(p)
-}
-
 func (c *budgetedConn) Close() error {
-	c.handshake.Swap(nil).Release()
 	c.share.Remove()
 	c.end()
 	return c.Conn.Close()
-}
-
-// withHandshakeTurns returns settings with which each handshake takes a turn.
-func (s *Server) withHandshakeTurns(settings *tls.Config) *tls.Config {
-	gated := settings.Clone()
-	gated.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		conn := budgeted(hello.Conn)
-		conn.share.Use(conn.stranger) // else the handshakes whose turn is next would be closed first
-		defer conn.share.Idle()
-		turn, err := s.turns.TakeAlways(hello.Context(), conn.stranger)
-		conn.handshake.Store(turn)
-		if err != nil || settings.GetConfigForClient == nil {
-			return nil, err
-		}
-		return settings.GetConfigForClient(hello)
-	}
-	return gated
 }
 
 // budgeted finds the connection of a budgetedListener below TLS and the PROXY protocol.

@@ -93,10 +93,6 @@ func (c *call) openForm() error {
 	if err := c.reserve(2 * (formFieldsBytesMax + formReadAhead)); err != nil {
 		return err
 	}
-	if err := c.takeUnverifiedTurn(); err != nil {
-		return err
-	}
-	defer c.turn.Release()
 	f, err := c.readForm()
 	if err != nil {
 		return err
@@ -155,7 +151,7 @@ func (c *call) readForm() (*postForm, error) {
 	case params["boundary"] == "":
 		return nil, s3.E(s3.MalformedPOSTRequest, "")
 	}
-	src := &fieldsReader{src: c.receiveInTurn(true), left: formFieldsBytesMax + formReadAhead}
+	src := &fieldsReader{src: c.receive(), left: formFieldsBytesMax + formReadAhead}
 	parts := multipart.NewReader(src, params["boundary"])
 	f := &postForm{fields: map[string]string{}}
 	size := 0

@@ -27,7 +27,6 @@ import (
 	"ashlar/s3gw/internal/auth/rootsecret"
 	"ashlar/s3gw/internal/auth/signon"
 	"ashlar/s3gw/internal/job"
-	"ashlar/s3gw/internal/limits/cpuload"
 	"ashlar/s3gw/internal/metadata/mapcheck"
 	"ashlar/s3gw/internal/minio/minioadmin"
 	"ashlar/s3gw/internal/reports/gatewaymetrics"
@@ -521,7 +520,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 		withKeys = opt.Keyring.WhileMatching
 	}
 	watcher := newReadyWatcher(&opt, maps, rows)
-	opt.Backend, opt.Maps, opt.Ready, opt.cpuLoad = backend, maps, watcher.Ready, new(cpuload.Meter).Load
+	opt.Backend, opt.Maps, opt.Ready = backend, maps, watcher.Ready
 	if accounts, ok := opt.Credentials.(*iam.Static); ok {
 		if root := accounts.Operator(); root != nil && opt.Operator == "" {
 			opt.Operator = root.Canonical

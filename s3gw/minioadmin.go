@@ -58,7 +58,7 @@ func (c *call) runAdmin() (err error) {
 		return err
 	}
 	c.route = &route{op: "Admin" + found.Name}
-	if err = c.begin(0); err != nil {
+	if err = c.reserve(0); err != nil {
 		return err
 	}
 	if found.Changes() {

@@ -30,7 +30,6 @@ func putArchive(c *call) error {
 	if _, err := io.Copy(io.Discard, c.body); err != nil { // its end verifies it
 		return err
 	}
-	c.turn.Release() // the bulk writes that it waits for need turns
 	if err := c.s.bulks.Acquire(c.ctx, 1); err != nil {
 		return err
 	}
@@ -48,7 +47,7 @@ func (c *call) writeEntries(objects []bulk.Object) error {
 	// Each entry takes its bytes out of the request's count. Unpacked, they can exceed it.
 	defer func() { c.received.bytes.Store(max(0, c.received.bytes.Load())) }()
 	shared, failures := store.NewSharedCommits(), make([]*s3.Error, len(objects))
-	c.eachInTurn(len(objects), bulkWritesAtOnce, func(i int) {
+	each(len(objects), bulkWritesAtOnce, func(i int) {
 		o := objects[i]
 		o.Header = c.entryHeaders(&o)
 		failures[i] = c.writeOne(shared, &o).failed

@@ -54,14 +54,13 @@ func (c *call) runQuery() error {
 	} else if c.auth, err = c.verify(func() (*sigv4.Auth, error) { return verifier.VerifyQuery(c.r, form) }); err != nil {
 		return err
 	}
-	c.turn.Release()
 	if err = c.identifySender(); err != nil {
 		return err
 	}
 	if err = c.admitUser(); err != nil {
 		return err
 	}
-	if err = c.begin(formFactor * int64(len(form))); err != nil {
+	if err = c.reserve(formFactor * int64(len(form))); err != nil {
 		return err
 	}
 	q := c.api
@@ -86,7 +85,7 @@ func (c *call) readQuery() ([]byte, error) {
 	if c.r.ContentLength > api.FormBytesMax {
 		return nil, s3.E(s3.EntityTooLarge, "")
 	}
-	form, err := io.ReadAll(&growingForm{c: c, src: io.LimitReader(c.receiveInTurn(false), api.FormBytesMax+1)})
+	form, err := io.ReadAll(&growingForm{c: c, src: io.LimitReader(c.receive(), api.FormBytesMax+1)})
 	switch {
 	case err != nil:
 		return nil, incomplete(err)
@@ -97,7 +96,7 @@ func (c *call) readQuery() ([]byte, error) {
 	return form, nil
 }
 
-// growingForm reserves memory for a long form as it arrives, and reads it in turns.
+// growingForm reserves memory for a long form as it arrives.
 type growingForm struct {
 	c     *call
 	src   io.Reader
@@ -111,10 +110,7 @@ func (f *growingForm) Read(p []byte) (int, error) {
 	case err != nil, f.bytes <= shortFormBytes:
 		return n, err
 	case f.c.memory == nil:
-		if err = f.c.reserve(formFactor * f.bytes); err != nil {
-			return n, err
-		}
-		return n, f.c.takeUnverifiedTurn()
+		return n, f.c.reserve(formFactor * f.bytes)
 	}
 	return n, f.c.reserveMore(formFactor * int64(n))
 }

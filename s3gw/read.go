@@ -372,8 +372,6 @@ func (a *answerBody) Write(p []byte) (int, error) {
 	if !c.wrote {
 		c.writeHead(a.status)
 	}
-	c.turn.Pause()
-	defer c.turn.Resume()
 	sent := 0
 	for sent < len(p) {
 		step := c.stepBytes(min(len(p)-sent, writeStepBytes))

@@ -6,7 +6,7 @@
 //
 //	limits    header block too large → 400. A request waits for its user's rate when
 //	          it is known who asks, and for its bucket's rate and its memory when it is
-//	          authorized (rates.go, budget.go). On a busy CPU it waits for its turn (turns.go)
+//	          authorized (rates.go, budget.go)
 //	verify    sigv4 yields who sent it, or an error; a request that brings no
 //	          credentials at all is nobody's. The
 //	          signature of a POST form is in its fields (form.go): they are read,
@@ -38,7 +38,7 @@
 //	               console.go, signon.go, backend.go (what the store must do),
 //	               workers.go (connects the background work)
 //	request path   server.go, call.go, routes.go, body.go, unreadbody.go (of a rejected request), form.go,
-//	               presigned.go, budget.go, turns.go, rates.go, pacing.go, answers.go (other stores' responses),
+//	               presigned.go, budget.go, rates.go, pacing.go, answers.go (other stores' responses),
 //	               jsonlines.go (streamed responses), views.go (the store as one request changes it),
 //	               released.go (the same for a Backend of another module)
 //	authorization  authorize.go, access.go, conditions.go, grants.go, disclosure.go (what a denial covers),
@@ -197,9 +197,8 @@ type Options struct {
 	// Issuers are the identity providers whose tokens AssumeRoleWithWebIdentity may be
 	// given, by URL. An account must accept a provider too.
 	Issuers   []string
-	providers *signon.Providers          // of single sign-on, set by Main
-	signOn    *signon.Service            // set by Run
-	cpuLoad   func() (busy, own float64) // set by Run; without it, requests take no turns
+	providers *signon.Providers // of single sign-on, set by Main
+	signOn    *signon.Service   // set by Run
 	// Rates bounds what users and buckets may ask for. Nil has no bounds.
 	Rates *Rates
 	// Metrics receives the gateway's collectors. Nil keeps them private.
@@ -345,7 +344,6 @@ type Server struct {
 	gathers  tlsgather.Budget
 	streams  ratelimit.Streams
 	memory   *fairshare.Budget
-	turns    *fairshare.Turns
 	bulks    *semaphore.Weighted // of those that run
 	idSeed   uint64
 	idNext   atomic.Uint64
@@ -386,7 +384,7 @@ func New(o Options) *Server {
 	accounts, _ := o.Credentials.(Accounts)
 	o.Limits.setDefaults()
 	s := &Server{
-		outages: rate.Sometimes{Interval: 10 * time.Second}, memory: newMemoryBudget(&o.Limits), turns: newTurns(o.cpuLoad), bulks: semaphore.NewWeighted(bulksAtOnce), sleep: ashlar.Sleep,
+		outages: rate.Sometimes{Interval: 10 * time.Second}, memory: newMemoryBudget(&o.Limits), bulks: semaphore.NewWeighted(bulksAtOnce), sleep: ashlar.Sleep,
 		backend: o.Backend, now: o.Clock, region: o.Region, anyRegion: o.AnyRegion,
 		defaultCORS: allowOrigins(o.CORSOrigins), hostID: o.HostID, plainKeys: o.PlainKeys, proxies: o.TrustedProxies, log: o.Log, limits: o.Limits, refused: refusedBounds, routes: newRouteTable(routes), idSeed: rand.Uint64(),
 		accounts: accounts, ownership: o.ObjectOwnership, rgw: o.Answers == AnswersRGW, minio: o.Answers == AnswersMinIO,
@@ -526,7 +524,7 @@ func (c *call) dispatch() (err error) {
 	if c.bulk != nil && !c.fitsBulk() {
 		return s3.E(s3.InvalidRequest, "A bulk write only stores objects: send this operation as a request of its own.")
 	}
-	if err = c.begin(0); err != nil {
+	if err = c.reserve(0); err != nil {
 		return err
 	}
 	if err = c.checkSteering(); err != nil {
@@ -551,7 +549,7 @@ func (c *call) dispatch() (err error) {
 	if err = c.admitWrite(); err != nil {
 		return err
 	}
-	if err = c.paused(c.admitBucket); err != nil {
+	if err = c.admitBucket(); err != nil {
 		return err
 	}
 	c.admit()

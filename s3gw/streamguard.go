@@ -23,7 +23,6 @@ type guard struct {
 
 // guard starts to watch the request. The context of the call ends with the permission.
 func (c *call) guard() *guard {
-	c.turn.Release() // streams mostly wait, and their number has its own limits
 	g := &guard{c: c, outer: c.ctx, ended: make(chan struct{})}
 	g.ctx, g.end = context.WithCancelCause(c.ctx)
 	c.ctx = g.ctx

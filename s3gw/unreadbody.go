@@ -32,7 +32,7 @@ func (c *call) discardBody(e *s3.Error) bool {
 	// A test's recorder supports no deadline, but its body is in memory.
 	_ = http.NewResponseController(c.w).SetReadDeadline(time.Now().Add(c.s.refused.discard))
 	c.memory.Release() // it holds nothing that others could need
-	_, err := io.CopyN(io.Discard, bodyInTurn{c: c, src: c.r.Body}, c.s.refused.discardBytes+1)
+	_, err := io.CopyN(io.Discard, c.r.Body, c.s.refused.discardBytes+1)
 	return err == io.EOF
 }
 
@@ -43,7 +43,7 @@ func (c *call) linger() {
 	if control.Flush() != nil || control.SetReadDeadline(time.Now().Add(c.s.refused.linger)) != nil {
 		return
 	}
-	_, err := io.CopyN(io.Discard, bodyInTurn{c: c, src: c.r.Body}, c.s.refused.lingerBytes)
+	_, err := io.CopyN(io.Discard, c.r.Body, c.s.refused.lingerBytes)
 	c.bodyClosed = errors.Is(err, http.ErrBodyReadAfterClose)
 }
 

@@ -56,7 +56,7 @@ func (c *call) serveWebsite(bucket string) (err error) {
 		return err
 	}
 	c.allowOrigin()
-	if err = c.begin(0); err != nil {
+	if err = c.reserve(0); err != nil {
 		return err
 	}
 	if err = c.openSession(); err != nil {
@@ -69,7 +69,7 @@ func (c *call) serveWebsite(bucket string) (err error) {
 	if a.website == nil {
 		return s3.E(s3.NoSuchWebsiteConfiguration, "").With("BucketName", string(c.bucket))
 	}
-	if err = c.paused(c.admitBucket); err != nil {
+	if err = c.admitBucket(); err != nil {
 		return err
 	}
 	if err = c.reserve(downloadBytes); err != nil {

@@ -198,7 +198,7 @@ func deleteObjects(c *call) error {
 	}
 	results := make([]deleteResult, len(keys))
 	resolved, failures := c.resolveDeleteKeys(keys)
-	c.eachInTurn(len(keys), deletesAtOnce, func(i int) {
+	each(len(keys), deletesAtOnce, func(i int) {
 		var d store.Deleted
 		k, err := &resolved[i], cmp.Or(failures[i], c.ctx.Err())
 		if err == nil {

@@ -7,6 +7,8 @@ import (
 	"time"
 )
 
+var heavy, light = Client{"heavy", "u"}, Client{"light", "u"}
+
 func TestTheHeaviestClientLosesAConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cs, open := NewConnections(6), map[string]*Connection{}

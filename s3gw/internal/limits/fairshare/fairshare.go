@@ -5,7 +5,7 @@
 // budget, and a newcomer is served at once from the rest. Among those who wait, the one that holds least
 // comes first, so the shares of busy accounts, and then of their users, tend to become equal.
 //
-// Turns and Connections are such budgets for running requests and for open connections.
+// Connections is such a budget for open connections.
 package fairshare
 
 import (
@@ -25,12 +25,10 @@ type Client struct{ Account, User string }
 
 // Budget is safe for concurrent use.
 type Budget struct {
+	size     int64
 	patience time.Duration
-	// assured is what a user gets even if nothing is free, and its account may exceed the size by as much.
-	assured int64
 
 	mu       sync.Mutex
-	size     int64
 	free     usage
 	accounts map[string]*account // with users
 	waiting  []*user             // those with a queue
@@ -70,9 +68,6 @@ func (u *user) weight() usage {
 }
 
 func (b *Budget) fits(u *user, amount int64) bool {
-	if u.amount+amount <= b.assured && u.account.amount+amount <= b.size+b.assured {
-		return true
-	}
 	return b.free.amount-amount >= u.weight().amount/reserveDivisor
 }
 
@@ -251,20 +246,12 @@ func (h *Hold) Release() {
 }
 
 // Size returns the amount of the whole budget.
-func (b *Budget) Size() int64 {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.size
-}
+func (b *Budget) Size() int64 { return b.size }
 
 // Load returns the amount that is held, and how many requests wait.
 func (b *Budget) Load() (held, waiting int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.loadLocked()
-}
-
-func (b *Budget) loadLocked() (held, waiting int64) {
 	for _, u := range b.waiting {
 		waiting += u.places
 	}
