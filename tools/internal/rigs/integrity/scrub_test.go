@@ -71,6 +71,7 @@ func TestScrubFindsAndRepairsRot(t *testing.T) {
 		}
 		stripes = append(stripes, all[0])
 	}
+	devtest.AwaitHealthy(t, clustertest.HealBound, c.Status) // a repair after the start could find the rot first
 	awaitPass(t, c)
 	if n := log.found.Load(); n != 0 {
 		t.Fatalf("%d pieces are bad before anything was spoiled", n)
