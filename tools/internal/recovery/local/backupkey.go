@@ -75,7 +75,8 @@ func (r *Recovery) OpensJournal(ctx context.Context, m *topology.Map) error {
 	if err := r.ReadNamedKeys(); err != nil {
 		return err
 	}
-	own := *r
+	own := &Recovery{Target: r.Target, KeyringFile: r.KeyringFile, SecretFile: r.SecretFile}
+	own.Keyring, own.Secret, own.Vault = r.Keyring, r.Secret, r.Vault
 	_ = own.ownKeyring() // as in Restore
 	found, err := recovery.ParseKeys(m.Keys)
 	if found == nil || own.OpenNames(ctx, found.Sealed, own.Secret) != nil {
