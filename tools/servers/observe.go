@@ -89,8 +89,12 @@ func (o *owner) store(ctx context.Context) error {
 	calls = append(calls, iam("CreateUser"), iam("AttachUserPolicy&PolicyArn=arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess"), iam("CreateAccessKey"))
 	var body string
 	for _, call := range calls {
-		var err error
-		if body, err = o.call(ctx, o.root, call); err != nil {
+		// Eight stores start at once, so some shards may still lack a leader. An SDK would repeat the request too.
+		err := until(ctx, time.Minute, func() (err error) {
+			body, err = o.call(ctx, o.root, call)
+			return err
+		})
+		if err != nil {
 			return fmt.Errorf("%s %s/%s: %w", call.Method, call.Bucket, call.Key, err)
 		}
 	}
