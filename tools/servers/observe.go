@@ -90,9 +90,13 @@ func (o *owner) store(ctx context.Context) error {
 	var body string
 	for _, call := range calls {
 		// Eight stores start at once, so some shards may still lack a leader. An SDK would repeat the request too.
-		err := until(ctx, time.Minute, func() (err error) {
+		var err error
+		_ = until(ctx, time.Minute, func() error { // err has the result
 			body, err = o.call(ctx, o.root, call)
-			return err
+			if e, ok := errors.AsType[*s3client.Error](err); ok && e.Status == http.StatusServiceUnavailable {
+				return err
+			}
+			return nil
 		})
 		if err != nil {
 			return fmt.Errorf("%s %s/%s: %w", call.Method, call.Bucket, call.Key, err)
