@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ashlar"
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/iam"
 )
@@ -165,6 +166,24 @@ func TestStreamedResponsesArePaced(t *testing.T) {
 	lines := w.as(t, rootOfHome, "GET", "/?"+account.Subresource, "").want(t, 200, "").body
 	if got, want := time.Duration(w.slept.Load()).Round(time.Millisecond), time.Duration(len(lines)-1000)*time.Millisecond; want <= 0 || got != want {
 		t.Errorf("%d bytes waited %v, want %v", len(lines), got, want)
+	}
+}
+
+func TestAPacedStreamEndsWithItsPermission(t *testing.T) {
+	w := startLimited(t)
+	for i := range 20 {
+		w.tenant(t, fmt.Sprint("lab", i))
+	}
+	const target = "/?" + account.Subresource
+	admin := w.administratorOf(t, rootOfHome)
+	whole := len(w.as(t, admin, "GET", target, "").want(t, 200, "").body)
+	w.limit(t, "key "+admin.key+"&bytes-per-second=1000").want(t, 200, "")
+	w.server.sleep = func(ctx context.Context, _ time.Duration) error {
+		w.api(t, rootOfHome, "DeleteAccessKey", "UserName", "admin", "AccessKeyId", admin.key)
+		return ashlar.Sleep(ctx, time.Minute)
+	}
+	if got := len(w.as(t, admin, "GET", target, "").body); whole < 3000 || got > ashlar.KiB {
+		t.Errorf("%d of %d bytes were sent", got, whole)
 	}
 }
 

@@ -207,14 +207,23 @@ func traceLine(out *bytes.Buffer, e *trace.Event) {
 
 // sendTrace writes what was gathered. It reports whether the client took it.
 func (c *call) sendTrace(out *bytes.Buffer) bool {
-	if c.pace(out.Len()) != nil {
-		return false
+	defer out.Reset()
+	for {
+		step := out.Next(c.stepBytes(out.Len()))
+		// The context of a stream ends with its permission, so a key that is revoked meanwhile gets no more.
+		if wait := c.charge(len(step)); wait > 0 && c.s.sleep(c.ctx, wait) != nil {
+			return false
+		}
+		c.extendWrite(time.Now())
+		n, err := c.w.Write(step)
+		c.bytesOut += int64(n)
+		if err != nil || http.NewResponseController(c.w).Flush() != nil {
+			return false
+		}
+		if out.Len() == 0 {
+			return true
+		}
 	}
-	c.extendWrite(time.Now())
-	n, err := c.w.Write(out.Bytes())
-	c.bytesOut += int64(n)
-	out.Reset()
-	return err == nil && http.NewResponseController(c.w).Flush() == nil
 }
 
 // traceNames finds names of hosts and disks in the newest map; what is not there
