@@ -152,8 +152,8 @@ type diskKeeper struct {
 	otherSecret bool
 	// firstSalt begins the history of secrets, if the disks have none.
 	firstSalt []byte
-	digester
-	// last is the last comparison, which takes a slow derivation.
+	stretched stretched
+	// last is the last comparison, which may ask the key server.
 	last struct {
 		sealed     string
 		wish       wish
@@ -282,7 +282,7 @@ func (k *diskKeeper) compare(ctx context.Context, keys topology.DiskKeys, s *Sea
 	if l := k.last; l.sealed == keys.Sealed && l.wish == w && (w.vault == nil || time.Since(l.at) < verifyEvery) {
 		return l.difference
 	}
-	opened, err := s.Open(w.secret.Value)
+	opened, err := s.open(w.secret.Value, &k.stretched)
 	switch {
 	case err != nil || opened.RootAccessKey != w.secret.RootAccessKey:
 		difference, k.otherSecret = "another root key or recovery-secret-file", true
@@ -382,7 +382,7 @@ func (k *diskKeeper) replace(ctx context.Context, keys topology.DiskKeys, w wish
 	if keys.Names != "" {
 		names = sse.Key([]byte(keys.Names))
 	}
-	if keys.Sealed, err = w.seal(ctx, k.Self.id(), names, history); err != nil {
+	if keys.Sealed, err = w.seal(ctx, k.Self.id(), names, history, &k.stretched); err != nil {
 		return fmt.Errorf("%w: %w", errSeal, err)
 	}
 	keys.Names = string(names[:])

@@ -588,7 +588,7 @@ func (s *site) sealAndRecover(seed uint64, g *testGateway, secrets []string, r *
 func TestATooLargeKeyringNamesTheRemedy(t *testing.T) {
 	ring, _ := Parse([]byte(strings.Repeat("# comment\n", 20_000) + line(KindS3, "first")))
 	w := wish{ring: ring, withKeyring: true, secret: Secret{Value: "secret"}}
-	if _, err := w.seal(t.Context(), "g", sse.NewKey(), secretHistory{}); err == nil || !strings.Contains(err.Error(), "keyring-on-disks = false") {
+	if _, err := w.seal(t.Context(), "g", sse.NewKey(), secretHistory{}, &stretched{}); err == nil || !strings.Contains(err.Error(), "keyring-on-disks = false") {
 		t.Errorf("got %v", err)
 	}
 }

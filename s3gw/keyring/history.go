@@ -5,14 +5,12 @@ package keyring
 // But a mistyped secret seals them too, so a recent change can be undone.
 
 import (
-	"encoding/binary"
 	"errors"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"ashlar/s3gw/internal/auth/kdf"
 	"ashlar/s3gw/sse"
 )
 
@@ -32,6 +30,7 @@ func IsReplacedSecret(problem string) bool {
 
 // secretHistory passes from each version of the sealed keys to the next, which needs no secret.
 type secretHistory struct {
+	// Salt is that of the slow derivation: see stretched.
 	Salt []byte `json:"salt"`
 	// Digests open nothing, and are as slow to test as the sealed keys. The last is that of the present secret.
 	Digests []uint64 `json:"digests"`
@@ -73,37 +72,19 @@ func (h secretHistory) with(digest uint64, now time.Time) secretHistory {
 	return next
 }
 
-// digester keeps the last digest, because each takes a slow derivation.
-type digester struct {
-	secret, salt string
-	digest       uint64
-}
-
-func (d *digester) digestOf(secret string, salt []byte) (uint64, error) {
-	if d.secret != secret || d.salt != string(salt) {
-		key, err := kdf.FromRootSecret(secret, salt)
-		if err != nil {
-			return 0, err
-		}
-		*d = digester{secret, string(salt), binary.BigEndian.Uint64(key[:])}
-	}
-	return d.digest, nil
-}
-
 // nextHistory returns the history for the version that replaces s, which is nil before the first one.
 func (k *diskKeeper) nextHistory(version uint64, s *Sealed, secret Secret) (secretHistory, error) {
 	if k.firstSalt == nil {
 		k.firstSalt = sse.NewSalt()
 	}
 	history := secretHistory{Salt: k.firstSalt}
-	if s != nil && s.History.Salt != nil {
+	if s != nil {
 		history = s.History
 	}
-	digest, err := k.digestOf(secret.Value, history.Salt)
-	if err != nil {
+	if err := k.stretched.derive(secret.Value, history.Salt); err != nil {
 		return history, err
 	}
-	now, roster := time.Now(), k.view.Load().roster
+	digest, now, roster := k.stretched.digest(), time.Now(), k.view.Load().roster
 	if history.hasReplaced(digest) && !history.mayReturn(digest, now) && (roster == nil || roster.Overwrite != version) {
 		return history, errReplacedSecret
 	}

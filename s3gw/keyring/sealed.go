@@ -13,7 +13,6 @@ import (
 
 	"ashlar"
 	"ashlar/placement/topology"
-	"ashlar/s3gw/internal/auth/kdf"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store"
 )
@@ -37,10 +36,10 @@ type Sealed struct {
 	// ByKeys has the key for names, sealed with each key that Ring.namesSealers returns.
 	ByKeys  [][]byte    `json:"by_keys"`
 	ByVault *vaultsCopy `json:"by_vault,omitempty"`
-	// BySecret is the JSON of Opened, encrypted with a key that is derived from the secret and Salt.
+	// BySecret is the JSON of Opened, encrypted with a key that is derived from the secret, History.Salt and Salt.
 	BySecret []byte `json:"by_secret"`
 	// History keeps a replaced secret from sealing again.
-	History secretHistory `json:"history,omitzero"`
+	History secretHistory `json:"history"`
 }
 
 type vaultsCopy struct {
@@ -79,12 +78,13 @@ func ParseSealed(text string) (*Sealed, error) {
 }
 
 // Open is slow on purpose. It fails with ErrSecret for another secret than the one that sealed this version.
-func (s *Sealed) Open(secret string) (*Opened, error) {
-	with, err := kdf.FromRootSecret(secret, s.Salt)
-	if err != nil {
+func (s *Sealed) Open(secret string) (*Opened, error) { return s.open(secret, &stretched{}) }
+
+func (s *Sealed) open(secret string, with *stretched) (*Opened, error) {
+	if err := with.derive(secret, s.History.Salt); err != nil {
 		return nil, err
 	}
-	text, err := sse.OpenBytes(with, s.BySecret, sealedAAD)
+	text, err := sse.OpenBytes(with.sealer(s.Salt), s.BySecret, sealedAAD)
 	if err != nil {
 		return nil, ErrSecret
 	}
@@ -164,10 +164,10 @@ func (w wish) opened(names []byte) Opened {
 }
 
 // seal returns a new version.
-func (w wish) seal(ctx context.Context, gateway string, names sse.Key, history secretHistory) (string, error) {
+func (w wish) seal(ctx context.Context, gateway string, names sse.Key, history secretHistory, with *stretched) (string, error) {
 	s := Sealed{Format: sealedFormat, Salt: sse.NewSalt(), Gateway: gateway, Digests: digestsOf(w.ring.keys), HasKeyring: w.withKeyring, History: history}
-	for _, with := range w.ring.namesSealers() {
-		s.ByKeys = append(s.ByKeys, sse.SealKey(with, names, sealedAAD))
+	for _, key := range w.ring.namesSealers() {
+		s.ByKeys = append(s.ByKeys, sse.SealKey(key, names, sealedAAD))
 	}
 	if w.vault != nil {
 		s.ByVault = &vaultsCopy{Mode: store.SSEKMS}
@@ -179,12 +179,11 @@ func (w wish) seal(ctx context.Context, gateway string, names sse.Key, history s
 			return "", fmt.Errorf("the key server does not seal: %w", err)
 		}
 	}
-	with, err := kdf.FromRootSecret(w.secret.Value, s.Salt)
-	if err != nil {
+	if err := with.derive(w.secret.Value, history.Salt); err != nil {
 		return "", err
 	}
 	text, _ := json.Marshal(w.opened(names[:])) // bytes and strings
-	s.BySecret = sse.SealBytes(with, text, sealedAAD)
+	s.BySecret = sse.SealBytes(with.sealer(s.Salt), text, sealedAAD)
 	if text, _ = json.Marshal(s); len(text) > topology.SealedKeysBytesMax {
 		return "", fmt.Errorf("the keyring is too large for them (%s sealed, at most %s): remove unused keys and comments, "+
 			"or set keyring-on-disks = false and keep a copy", ashlar.FormatSize(int64(len(text))), ashlar.FormatSize(topology.SealedKeysBytesMax))
