@@ -184,15 +184,15 @@ func newReadyWatcher(opt *Options, maps func() *topology.Map, rows meta.Store) *
 			if _, err := rows.Get(ctx, shard, probeKey); err != nil && !ashlar.Is(err, ashlar.NotFound) {
 				return err
 			}
-			if opt.Keyring == nil {
-				return nil
-			}
+			return nil
+		}}
+	if opt.Keyring != nil {
+		c.Keys = func(ctx context.Context) error {
 			if err := opt.Keyring.Check(ctx); !errors.Is(err, ring.ErrMismatch) { // it needs shard 0
 				return err
 			}
 			return nil
-		}}
-	if opt.Keyring != nil {
+		}
 		c.Barred = opt.Keyring.Mismatched
 	}
 	if c.Quorum == nil {

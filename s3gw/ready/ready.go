@@ -41,6 +41,8 @@ type Config struct {
 	Maps func() *topology.Map
 	// Shard reads something from a metadata shard.
 	Shard func(context.Context, ashlar.ShardID) error
+	// Keys, if set, fails while the gateway waits for its keys. It is called when a shard responds.
+	Keys func(context.Context) error
 	// Quorum asks the placement quorum. It is asked only while there is no map.
 	Quorum func(context.Context) error
 	// Placement are the quorum's addresses, for the log.
@@ -147,10 +149,24 @@ func (w *Watcher) look(ctx context.Context) error {
 		return &lack{"s3gw-not-formed", fmt.Sprintf("the cluster is not formed yet, %d hosts have joined", hosts),
 			"start the daemons; ashlar status says what is missing", errors.New("the map has no groups")}
 	}
-	if w.ask(ctx, w.responding) == nil {
+	if w.ask(ctx, w.responding) != nil {
+		if err := w.askAll(ctx, len(m.Shards)); err != nil {
+			return err
+		}
+	}
+	return w.askKeys(ctx)
+}
+
+func (w *Watcher) askKeys(ctx context.Context) error {
+	if w.Keys == nil {
 		return nil
 	}
-	return w.askAll(ctx, len(m.Shards))
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	if err := w.Keys(ctx); err != nil {
+		return &lack{"s3gw-no-keys", "it waits for its keys to be compared or stored", "if this lasts, ashlar status says what is missing", err}
+	}
+	return nil
 }
 
 func (w *Watcher) ask(ctx context.Context, shard ashlar.ShardID) error {

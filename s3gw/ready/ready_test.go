@@ -19,6 +19,7 @@ import (
 type cluster struct {
 	m       atomic.Pointer[topology.Map]
 	quorum  atomic.Pointer[error]
+	keys    atomic.Pointer[error]
 	silent  atomic.Int32 // so many shards do not respond, from the first
 	started atomic.Int32
 	asked   atomic.Int32
@@ -52,6 +53,12 @@ func (c *cluster) watch(t *testing.T) *Watcher {
 		Log: slog.New(slog.NewTextHandler(&c.log, nil)),
 		Quorum: func(context.Context) error {
 			if err := c.quorum.Load(); err != nil {
+				return *err
+			}
+			return nil
+		},
+		Keys: func(context.Context) error {
+			if err := c.keys.Load(); err != nil {
 				return *err
 			}
 			return nil
@@ -117,7 +124,14 @@ func TestFromNothingToServing(t *testing.T) {
 		if w.Ready() || c.started.Load() != 0 {
 			t.Error("ready without a shard that answers")
 		}
+		c.keys.Store(new(errors.New("not sealed yet")))
 		c.silent.Store(3)
+		time.Sleep(5 * time.Second)
+		c.says(t, "s3gw-no-keys", "not sealed yet")
+		if w.Ready() {
+			t.Error("ready without its keys")
+		}
+		c.keys.Store(nil)
 		time.Sleep(5 * time.Second)
 		c.says(t, "the gateway serves")
 		if !w.Ready() || c.started.Load() != 1 {

@@ -39,10 +39,10 @@ func (c Command) write(output []string) error {
 
 var (
 	secret = regexp.MustCompile(`(SECRET_ACCESS_KEY='?|ashlar-server1\.)([^\s']{6})[^\s']*`)
-	// progress matches lines that a command prints only if a step takes long enough, and the
-	// lines of a status about background work.
+	// progress matches lines that a command or a starting gateway prints only if a step takes long
+	// enough, and the lines of a status about background work.
 	progress = regexp.MustCompile(`^  (\d+ (of \d+ \w+ (read|verified|compared)|hosts have joined|buckets done in|rows (read|written))|rows written:|(listing|reading the history|planning): |measuring )|` +
-		`^  (Activity|Consistency|Data check|Trash)  `)
+		`^  (Activity|Consistency|Data check|Trash)  |^time=.* level=WARN .* code=(KEYS_NOT_ON_DISKS|s3gw-(not-formed|no-hosts|no-keys)) `)
 )
 
 // A page shows up to similarMax lines in a row that differ only in what is masked. Of more, it
