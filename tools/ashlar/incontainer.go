@@ -34,12 +34,13 @@ func (w rewordingWriter) Write(message []byte) (int, error) {
 	return len(message), nil
 }
 
-// rewordHelp does that for the help of a command and of those below it.
-func rewordHelp(cmd *cobra.Command) {
-	cmd.Long, cmd.Example = forThisMachine(cmd.Long), forThisMachine(cmd.Example)
-	for _, sub := range cmd.Commands() {
-		rewordHelp(sub)
-	}
+// rewordHelp does that for the help of any command below root, when it is shown.
+func rewordHelp(root *cobra.Command) {
+	show := root.HelpFunc()
+	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
+		cmd.Long, cmd.Example = forThisMachine(cmd.Long), forThisMachine(cmd.Example)
+		show(cmd, args)
+	})
 }
 
 // useVolumeForScratch gives the commands of a container with a read-only root a place for their

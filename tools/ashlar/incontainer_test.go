@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"ashlar/diskmgr"
 	"ashlar/placement/health"
 )
@@ -87,6 +89,21 @@ func TestSourceKeyFile(t *testing.T) {
 			if read := o.Source.AccessKey == "old" && o.Source.SecretKey == "its secret"; read != ok || (err == nil) != ok {
 				t.Errorf("%q from %s: %v", text, name, err)
 			}
+		}
+	}
+}
+
+func TestHelpIsForThisMachine(t *testing.T) {
+	defer func(was func() bool) { inContainer = was }(inContainer)
+	inContainer = func() bool { return true }
+	for _, args := range [][]string{{"help", "sub"}, {"sub", "--help"}} {
+		var out strings.Builder
+		cmd := root()
+		cmd.AddCommand(&cobra.Command{Use: "sub", Long: "See journalctl -u ashlar-daemon."})
+		cmd.SetOut(&out)
+		cmd.SetArgs(args)
+		if err := cmd.Execute(); err != nil || !strings.HasPrefix(out.String(), "See the container's log.") {
+			t.Errorf("%v: got %q, %v", args, &out, err)
 		}
 	}
 }
