@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/protobuf/proto"
 
 	"ashlar"
@@ -42,6 +43,9 @@ func atLeader[Reply any](ctx context.Context, s *service, op, method string, req
 	*forwarded = true
 	reply := new(Reply)
 	if err := leader.Invoke(s.record.forward(ctx), method, req, reply); err != nil {
+		if ctx.Err() != nil || leader.GetState() != connectivity.Ready {
+			err = wire.Status(ashlar.E(op, s.m.cfg.Name, ashlar.Unavailable, wire.ErrLeaderSilent))
+		}
 		return nil, err
 	}
 	return reply, nil

@@ -122,6 +122,22 @@ func TestOperatorCommands(t *testing.T) {
 	eventually(t, "the orders are still there", remembers)
 }
 
+func TestACommandOutlastsAnElection(t *testing.T) {
+	t.Parallel()
+	q := startQuorum(t, 3, newCluster())
+	leader := q.leader()
+	follower := q.client(q.addrs()[(leader+1)%3])
+	for _, outAfter := range []time.Duration{time.Hour, 2 * time.Hour} {
+		if _, err := follower.SetOutAfter(t.Context(), outAfter); err != nil {
+			t.Fatal(err)
+		}
+		if q.members[leader] != nil {
+			q.kill(leader)
+		}
+	}
+	wait(t, follower, "the second command is carried out", func(m *topology.Map) bool { return m.Settings.OutAfter == 2*time.Hour })
+}
+
 func TestOkToStopKnowsOfAHostThatHasJustStopped(t *testing.T) {
 	t.Parallel()
 	hosts := sixHosts(startQuorum(t, 1, newCluster()))

@@ -26,8 +26,8 @@ const (
 )
 
 var (
-	errNotLeading = errors.New("this member does not lead")
-	errNoLeader   = errors.New("there is no leader")
+	errNotLeading = wire.ErrNotLeading
+	errNoLeader   = wire.ErrNoLeader
 	errStopping   = errors.New("the member stops")
 )
 

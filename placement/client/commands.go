@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -16,13 +18,32 @@ import (
 	"ashlar/placement/wire"
 )
 
+// A command outlasts an election: it is repeated after electionPause, for up to electionPatience.
+const (
+	electionPause    = 250 * time.Millisecond
+	electionPatience = 10 * time.Second
+)
+
 // command sends an operator's command to the leader through any member, and allows the time that a
-// plan takes. A member's error message is meant for people, and is passed on unchanged.
+// plan or an election takes. A member's error message is meant for people, and is passed on unchanged.
 func command[Req, T any](ctx context.Context, c *Client, op string, call method[Req, T], req Req) (T, error) {
-	return commandAfter(ctx, c, op, mapHedgeAfter, call, req)
+	for begun := time.Now(); ; {
+		var leaderless atomic.Bool
+		ask := func(m member, ctx context.Context, req Req, opts ...grpc.CallOption) (T, error) {
+			reply, err := call(m, ctx, req, opts...)
+			if wire.IsLeaderless(err) {
+				leaderless.Store(true)
+			}
+			return reply, err
+		}
+		reply, err := commandAfter(ctx, c, op, mapHedgeAfter, ask, req)
+		if !leaderless.Load() || !ashlar.Is(err, ashlar.Unavailable) || time.Since(begun) > electionPatience || ashlar.Sleep(ctx, electionPause) != nil {
+			return reply, err
+		}
+	}
 }
 
-// commandAfter is command with another time until the next member is asked.
+// commandAfter asks each member once, and the next one after a time.
 func commandAfter[Req, T any](ctx context.Context, c *Client, op string, after time.Duration, call method[Req, T], req Req) (T, error) {
 	reply, _, err := hedgeWithin(ctx, c, op, 0, mapTimeout, after, call, req)
 	if e := (*ashlar.Error)(nil); errors.As(err, &e) && e.Err != nil {
