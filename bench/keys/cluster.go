@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"ashlar/bench/internal/installed"
 	"ashlar/bench/measure"
 	"ashlar/bench/s3"
 	"ashlar/internal/subprocess"
@@ -46,7 +47,8 @@ func start(ctx context.Context, o *Options) (*cluster, error) {
 	o.Progress("starting the cluster")
 	c := &cluster{dir: o.clusterDir(), errors: &bytes.Buffer{}}
 	args := []string{"dev", "--json", "--dir", c.dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0",
-		"--metadata-cache", metadataCache, "--wait-for-journal=false"} // three hosts stand for three machines
+		"--metadata-cache", metadataCache}
+	args = append(args, installed.AsSeparateMachines(ctx, o.Program)...)
 	if _, err := os.Stat(c.dir); err != nil {
 		args = append(args, "--hosts", "1", "--members", "1", "--disk-size", "64GiB") // sparse, for the journal
 		if o.OneServer {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/bench/internal/installed"
 	"ashlar/internal/integrationtest"
 	"ashlar/segment/segmenttest"
 	"ashlar/tools/dev/devtest"
@@ -103,7 +104,7 @@ func TestEveryKeyIsThereAfterKill(t *testing.T) {
 	// A run that goes on keeps what was measured, and a cluster that does not come
 	// back after the kill is an error.
 	once := filepath.Join(t.TempDir(), "once")
-	o.Program = script(t, "mkdir "+once+" && exec "+o.Program+` "$@"; echo broken >&2; exit 1`)
+	o.Program = script(t, `[ "$2" = --help ] || mkdir `+once+" && exec "+o.Program+` "$@"; echo broken >&2; exit 1`)
 	again, err := Run(ctx, o)
 	if err == nil || !strings.Contains(err.Error(), "broken") {
 		t.Errorf("the cluster did not come back: %v", err)
@@ -138,6 +139,16 @@ func TestBulkLoadIsBackedUpCheckedAndRecovered(t *testing.T) {
 	var out bytes.Buffer
 	if err := res.Print(&out); err != nil || !strings.Contains(out.String(), "all 1600 keys listed, 25 bodies compared") {
 		t.Errorf("%v\n%s", err, &out)
+	}
+}
+
+func TestOnlyAProgramThatKnowsTheFlagGetsIt(t *testing.T) {
+	t.Parallel()
+	if got := installed.AsSeparateMachines(t.Context(), script(t, "echo --hosts")); got != nil {
+		t.Errorf("the last release gets %v", got)
+	}
+	if got := installed.AsSeparateMachines(t.Context(), devtest.Program(t)); len(got) != 1 {
+		t.Errorf("this release gets %v", got)
 	}
 }
 

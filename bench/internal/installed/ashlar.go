@@ -77,8 +77,8 @@ func (s *side) ashlar(ctx context.Context, form ...string) error {
 		"--code", code, "--setup-defaults", fmt.Sprint("--read-cache=", s.ReadCache), "--console-listen", "",
 	}, form...)
 	s.used = s.ashlarUsed
-	if s.Hosts >= 3 { // they stand for separate machines
-		args = append(args, "--wait-for-journal=false")
+	if s.Hosts >= 3 {
+		args = append(args, AsSeparateMachines(ctx, s.Ashlar)...)
 	}
 	if s.Compress {
 		args = append(args, "--compress")
@@ -124,4 +124,15 @@ func (s *side) ashlar(ctx context.Context, form ...string) error {
 func (s *side) ashlarRedundancy() string {
 	data, parity := s.code()
 	return fmt.Sprintf("%d+%d, and three copies of objects up to %s", data, parity, report.Size(s.smallMax))
+}
+
+// AsSeparateMachines returns the flags with which three hosts of a program's `ashlar dev` stand for three
+// machines. The last release, with which benchmarks compare, needs and accepts none.
+func AsSeparateMachines(ctx context.Context, program string) []string {
+	const flag = "--wait-for-journal"
+	help, _ := exec.CommandContext(ctx, program, "dev", "--help").Output() // the start reports a failure
+	if !strings.Contains(string(help), flag) {
+		return nil
+	}
+	return []string{flag + "=false"}
 }
