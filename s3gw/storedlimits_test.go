@@ -187,6 +187,14 @@ func TestAPacedStreamEndsWithItsPermission(t *testing.T) {
 	}
 }
 
+func TestTheStepsOfAStreamAreWholeLines(t *testing.T) {
+	for n, want := range map[int]int{1: 4, 4: 4, 6: 4, 8: 8} {
+		if got := wholeLines([]byte("one\ntwo\n"), n); got != want {
+			t.Errorf("a step of %d bytes has %d, want %d", n, got, want)
+		}
+	}
+}
+
 func TestUnreadableLimitsAreReportedAfterAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &storedLimits{log: slog.New(slog.DiscardHandler)}

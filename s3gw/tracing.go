@@ -2,6 +2,7 @@ package s3gw
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -209,7 +210,7 @@ func traceLine(out *bytes.Buffer, e *trace.Event) {
 func (c *call) sendTrace(out *bytes.Buffer) bool {
 	defer out.Reset()
 	for {
-		step := out.Next(c.stepBytes(out.Len()))
+		step := out.Next(wholeLines(out.Bytes(), c.stepBytes(out.Len())))
 		// The context of a stream ends with its permission, so a key that is revoked meanwhile gets no more.
 		if wait := c.charge(len(step)); wait > 0 && c.s.sleep(c.ctx, wait) != nil {
 			return false
@@ -224,6 +225,12 @@ func (c *call) sendTrace(out *bytes.Buffer) bool {
 			return true
 		}
 	}
+}
+
+// wholeLines rounds a length down to the end of a line of text, or up to that of the first. A stream can end
+// after any step, and its reader must not be left with a part of a line.
+func wholeLines(text []byte, n int) int {
+	return cmp.Or(bytes.LastIndexByte(text[:n], '\n')+1, bytes.IndexByte(text, '\n')+1, n)
 }
 
 // traceNames finds names of hosts and disks in the newest map; what is not there
