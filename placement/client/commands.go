@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -27,7 +28,7 @@ const (
 // command sends an operator's command to the leader through any member, and allows the time that a
 // plan or an election takes. A member's error message is meant for people, and is passed on unchanged.
 func command[Req, T any](ctx context.Context, c *Client, op string, call method[Req, T], req Req) (T, error) {
-	for begun := time.Now(); ; {
+	for begun, repeated := time.Now(), false; ; repeated = true {
 		var leaderless atomic.Bool
 		ask := func(m member, ctx context.Context, req Req, opts ...grpc.CallOption) (T, error) {
 			reply, err := call(m, ctx, req, opts...)
@@ -37,6 +38,9 @@ func command[Req, T any](ctx context.Context, c *Client, op string, call method[
 			return reply, err
 		}
 		reply, err := commandAfter(ctx, c, op, mapHedgeAfter, ask, req)
+		if repeated && refused(err) {
+			return reply, fmt.Errorf("%w (the command was repeated during an election, so its first try may have succeeded)", err)
+		}
 		if !leaderless.Load() || !ashlar.Is(err, ashlar.Unavailable) || time.Since(begun) > electionPatience || ashlar.Sleep(ctx, electionPause) != nil {
 			return reply, err
 		}
