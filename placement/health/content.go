@@ -128,8 +128,8 @@ func (r *rooms) portions(held []Held) (mix []portion) {
 
 // rawBytes is the capacity of the table's disks.
 func (r *rooms) rawBytes() (sum uint64) {
-	for n, slots := range r.slots {
-		sum += uint64(one(slots > 0)) * r.m.Disks[n].Bytes
+	for n, member := range r.member {
+		sum += uint64(one(member)) * r.m.Disks[n].Bytes
 	}
 	return sum
 }
@@ -196,8 +196,8 @@ func tableCapacity(m *topology.Map, f Facts, t *seats, table int, arriving []flo
 	r := newRooms(m.View(table), f)
 	r.arriving = arriving
 	c, stored, unreported := Capacity{RawBytes: r.rawBytes()}, 0.0, uint64(0)
-	for n, slots := range r.slots {
-		d, own := f.Disks[topology.DiskNum(n)], slots > 0 || len(m.Tables) == 0
+	for n, member := range r.member {
+		d, own := f.Disks[topology.DiskNum(n)], member || len(m.Tables) == 0
 		if t.has[n] == 0 && !m.Live(topology.DiskNum(n)) { // its pieces are elsewhere
 			continue
 		}

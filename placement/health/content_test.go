@@ -123,6 +123,39 @@ func TestAFewTinyObjectsAndAnOldJournalSayLittle(t *testing.T) {
 	}
 }
 
+// With 2+1 and four copies, the fourth disk of a group gets only small objects.
+func TestADiskThatHasOnlyCopiesBelongsToItsClass(t *testing.T) {
+	build := func() (*topology.Map, Facts) {
+		m, f := emptyCluster(t)
+		other := m.Table(1)
+		other.Large, other.Small = ashlar.Code{K: 2, M: 1}, ashlar.Code{K: 1, M: 3}
+		m.SetTable(1, other)
+		for g := m.TableLen(); g < len(m.Groups); g++ {
+			m.Groups[g] = topology.Group{Disks: []topology.DiskNum{0, 2, 4, 5}}
+		}
+		return m, f
+	}
+	m, f := build()
+	stored, used := store(m, &f, 1, 1, 1000), uint64(0)
+	for _, d := range f.Disks {
+		used += d.UsedBytes
+	}
+	c := Judge(m, f).Classes[1].Capacity
+	if c.RawBytes != 4*m.Disks[5].Bytes || c.UsedBytes != used || c.StoredBytes != stored || c.Pieces != 4*uint64(m.TableLen()) {
+		t.Errorf("four disks have %d bytes in use: %+v", used, c)
+	}
+
+	// It would reject the first small object, and no handoff disk has space.
+	m, f = build()
+	store(m, &f, 1, 1, testStripe)
+	for _, n := range []topology.DiskNum{1, 3, 5} {
+		f.Disks[n] = DiskFacts{Room: DiskRoom{SegmentBytes: testSegment / 8}}
+	}
+	if free := Judge(m, f).Classes[1].Room; free.DisksFull != 1 || free.GroupsFull != m.TableLen() {
+		t.Errorf("with a full disk: %+v", free)
+	}
+}
+
 // A sixtieth of the raw space is taken each day, by small objects of the second class.
 func TestEachClassHasAForecast(t *testing.T) {
 	var h History

@@ -70,6 +70,8 @@ type rooms struct {
 	m     *topology.Map
 	f     Facts
 	slots []int // pieces that each disk gets of a large stripe in every group
+	// member marks the table's disks. One that has only positions beyond those of large stripes has no slots.
+	member []bool
 	// load is slots for as many user bytes of the table's content, each of which takes rawPerByte.
 	// hasSmall: some of that has the small code.
 	load       []float64
@@ -88,7 +90,12 @@ type rooms struct {
 
 func newRooms(m *topology.Map, f Facts) *rooms {
 	large := m.Settings.Large
-	r := &rooms{m: m, f: f, slots: slotsOf(m, large), load: make([]float64, len(m.Disks))}
+	r := &rooms{m: m, f: f, slots: slotsOf(m, large), member: make([]bool, len(m.Disks)), load: make([]float64, len(m.Disks))}
+	for _, g := range m.Groups {
+		for _, n := range g.Disks {
+			r.member[n] = true
+		}
+	}
 	if large.K > 0 {
 		r.piece = uint64(m.Settings.StripeBytes) / uint64(large.K)
 	}
@@ -188,6 +195,7 @@ func (r *rooms) room(usable uint64) *Room {
 	fullest, fullestLater := math.Inf(1), math.Inf(1)
 	said, first := false, topology.DiskNum(0)
 	for i, load := range r.load {
+		room.DisksFull += one(r.member[i] && r.isFull(topology.DiskNum(i)))
 		if load == 0 || !r.m.Live(topology.DiskNum(i)) {
 			continue
 		}
@@ -195,7 +203,6 @@ func (r *rooms) room(usable uint64) *Room {
 			return nil
 		}
 		said = said || r.known(i)
-		room.DisksFull += one(r.f.Disks[topology.DiskNum(i)].Room.full())
 		room.DisksTooSmall += one(r.known(i) && r.f.Disks[topology.DiskNum(i)].Room.SegmentBytes < r.record())
 		n, l := r.writable(i)
 		taken := r.promised(i)
