@@ -152,7 +152,7 @@ func (l *Log) store(ctx context.Context, op string, rec *Record, key Key, bytes 
 		}
 	}
 	err := try()
-	if !ashlar.Is(err, ashlar.Full) {
+	if !ashlar.Is(err, ashlar.Full) || rec != nil && rec.Unawaited {
 		return err
 	}
 	if shares && !errors.Is(err, errNoSpace) { // a forced move gains nothing in the file system

@@ -1,8 +1,8 @@
 package segment
 
-// A write can be acknowledged before its slowest disk has said that it is full. If no other disk can take that
-// piece, the stripe would lack it until somebody frees space. So a full log lends urgent repairs a part of the
-// journal's reserve. They never get the space of tombstones.
+// A write can be acknowledged while a disk's warning (unawaited.go) is still on its way. If the disk is full and no
+// other can take that piece, the stripe would lack it until somebody frees space. So a full log lends urgent
+// repairs a part of the journal's reserve. They never get the space of tombstones.
 //
 // Only pieces that were first written since Open can borrow, so that restarts do not lend again and again.
 
@@ -26,8 +26,13 @@ type loan struct {
 
 // storePiece stores a record, on loan if the log is full and the record may borrow.
 func (l *Log) storePiece(ctx context.Context, rec *Record, bytes int64) error {
-	err := l.store(ctx, "append", rec, rec.Key, bytes, urgent(rec))
 	padded := format.AlignUp(bytes+format.BatchBytes, int64(l.block)) // it may be alone in its batch
+	pending := l.pending.Add(padded)
+	defer l.pending.Add(-padded)
+	if rec.Unawaited && l.mayRunOut(pending) {
+		return l.fail("append", rec.Key, ashlar.Full, errMayRunOut)
+	}
+	err := l.store(ctx, "append", rec, rec.Key, bytes, urgent(rec))
 	switch {
 	case rec.Stripe.IsJournal():
 	case err == nil && l.loan.bytes.Load() > 0 && l.freeSegments() >= l.reserve():

@@ -163,6 +163,7 @@ type Log struct {
 	room    room
 	space   space
 	loan    loan
+	pending atomic.Int64 // bytes of the pieces that Append has not finished
 
 	anchor    currentAnchor
 	unsettled unsettled

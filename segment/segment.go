@@ -95,6 +95,8 @@ type Record struct {
 	Written time.Time
 	// Data is borrowed: it is not touched after Append returned.
 	Data []byte
+	// Unawaited makes Append fail at once with kind Full if space may run out (unawaited.go). It is not stored.
+	Unawaited bool
 }
 
 // Info is what the index knows of a record, without reading the device.

@@ -174,6 +174,7 @@ func (s *Store) PutPiece(ctx context.Context, p *wire.Piece) error {
 		NamesKey:    namesKey,
 		Written:     p.Written,
 		Data:        p.Data,
+		Unawaited:   p.Unawaited,
 	})
 	if err == nil && s.Stored != nil {
 		s.Stored(p)

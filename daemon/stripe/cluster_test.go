@@ -26,6 +26,7 @@ type fault struct {
 	stale   bool          // every call says so
 	failPut func(index uint8) bool
 	gate    func() // every call runs it first
+	warn    func() // an unawaited put runs only this, and is Full
 }
 
 // memDisk holds pieces in memory and misbehaves on request.
@@ -47,6 +48,16 @@ func (d *memDisk) set(f fault) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.fault = f
+}
+
+func (d *memDisk) warns() bool {
+	d.mu.Lock()
+	warn := d.fault.warn
+	d.mu.Unlock()
+	if warn != nil {
+		warn()
+	}
+	return warn != nil
 }
 
 func (h *memHost) enter(ctx context.Context, id ashlar.DiskID) (*memDisk, fault, error) {
@@ -73,6 +84,9 @@ func (h *memHost) enter(ctx context.Context, id ashlar.DiskID) (*memDisk, fault,
 }
 
 func (h *memHost) PutPiece(ctx context.Context, p *wire.Piece) error {
+	if d := h.disks[p.Disk]; d != nil && p.Unawaited && d.warns() {
+		return ashlar.E("mem", p.Disk.String(), ashlar.Full, nil)
+	}
 	d, f, err := h.enter(ctx, p.Disk)
 	if err != nil {
 		return err

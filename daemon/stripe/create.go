@@ -99,7 +99,7 @@ func (c *Coordinator) CreatePiece(ctx context.Context, p *wire.NewPiece) error {
 	group, _ := m.Group(s.ID)
 	return disks.PutPiece(ctx, &wire.Piece{
 		PieceID: id, Disk: at.Disk, Epoch: epoch, Group: group, Code: s.Code, StripeBytes: s.Bytes,
-		Owner: owner, Written: written, Data: p.Data, Sum: p.Sum,
+		Owner: owner, Written: written, Data: p.Data, Sum: p.Sum, Unawaited: p.Unawaited,
 	})
 }
 

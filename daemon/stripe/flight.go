@@ -54,7 +54,8 @@ type flight struct {
 	results   chan putResult
 	calls     int         // under way
 	told      bool        // quorum has its value
-	grace     *time.Timer // nil until the stripe is durable
+	durableAt time.Time   // zero until the stripe is durable
+	grace     *time.Timer // nil until the flight has settled
 	errs      []error
 	handoffs  *locate.Handoffs // nil until one is needed
 	forOutage bool             // a piece was handed off although its position is not full
@@ -136,7 +137,7 @@ func (f *flight) run() {
 		f.send(i, group.Disks[i], false, func(m *topology.Map) topology.Seat { return m.Seat(f.stripe.ID, i) })
 	}
 	var late, impatient <-chan time.Time
-	settle := sync.OnceFunc(func() { close(f.settled) })
+	settle := sync.OnceFunc(f.settle)
 	for {
 		f.handOff()
 		if f.direct != nil {
@@ -151,7 +152,7 @@ func (f *flight) run() {
 		if f.told && f.count(awaited) == 0 {
 			settle()
 		} else if f.told && impatient == nil {
-			impatient = time.After(lingerFor(f))
+			impatient = time.After(min(lingerFor(f), f.c.cfg.StragglerTimeout))
 		}
 		if f.calls == 0 {
 			break
@@ -166,11 +167,21 @@ func (f *flight) run() {
 			late = nil
 			f.markLate()
 		case <-impatient:
+			impatient = time.After(f.c.cfg.StragglerTimeout)
 			f.stopAwaiting()
 		}
 	}
 	if f.grace != nil {
 		f.grace.Stop()
+	}
+}
+
+// settle leaves the remaining puts of a durable stripe only what is left of StragglerTimeout, because they hold
+// memory that other uploads wait for.
+func (f *flight) settle() {
+	close(f.settled)
+	if !f.durableAt.IsZero() {
+		f.grace = time.AfterFunc(f.c.cfg.StragglerTimeout-time.Since(f.durableAt), func() { f.cancel(errLate) })
 	}
 }
 
@@ -181,6 +192,7 @@ func (f *flight) send(i int, on topology.DiskNum, handoff bool, at func(*topolog
 	piece := &wire.Piece{
 		PieceID: wire.PieceID{Stripe: f.stripe.ID, Index: uint8(i)}, Group: id, Code: f.stripe.Code,
 		StripeBytes: f.stripe.Bytes, Owner: f.owner, Written: f.written, Data: f.p.views[i], Sum: f.p.sums[i],
+		Unawaited: !f.journal && f.m.Supports(topology.Level7) && !f.c.nearlyFull(&f.m.Disks[on]),
 	}
 	f.calls++
 	p := &f.states[i]
@@ -252,8 +264,7 @@ func (f *flight) count(is func(pieceState) bool) (n int) {
 	return n
 }
 
-// tell sends the outcome to quorum, once: the stripe is durable, or it never will be. The remaining puts then
-// get only StragglerTimeout, because they hold memory that other uploads wait for.
+// tell sends the outcome to quorum, once: the stripe is durable, or it never will be.
 func (f *flight) tell() {
 	n, reachable := len(f.states), f.count(coming)
 	switch {
@@ -267,7 +278,7 @@ func (f *flight) tell() {
 	case f.count(durable) >= f.need && f.count(f.mayLackSpace) == 0:
 		f.quorum <- nil
 		f.awaitWithoutSpare()
-		f.grace = time.AfterFunc(f.c.cfg.StragglerTimeout, func() { f.cancel(errLate) })
+		f.durableAt = time.Now()
 	case reachable < f.need:
 		// The causes are text only: that the flight was cancelled must not read as if the caller was.
 		f.quorum <- ashlar.E("stripe: write", f.stripe.ID.String(), lossKind(f.count(lost), n-f.need),
@@ -314,6 +325,11 @@ func (f *flight) report() {
 func (f *flight) put(m *topology.Map, p *wire.Piece, at func(*topology.Map) topology.Seat, handoff bool) error {
 	for again := false; ; again = true {
 		err := f.putOnce(m, p, at(m), handoff)
+		if p.Unawaited && ashlar.Is(err, ashlar.Full) { // only a warning: from now on, all flights wait for this disk
+			f.c.saidFull.Store(p.Disk, time.Now())
+			p.Unawaited = false
+			err = f.putOnce(m, p, at(m), handoff)
+		}
 		switch {
 		case again || !ashlar.Is(err, ashlar.Stale) && !ashlar.Is(err, ashlar.Corrupt):
 			return err

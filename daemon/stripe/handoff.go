@@ -5,7 +5,9 @@ package stripe
 // An outage ends by itself, or with a rebuild. So those pieces are handed off only as far as the quorum needs them,
 // and writes continue even without a zone. A disk stays full until somebody acts. So each piece that it rejects
 // must find a handoff disk, or the write fails. To learn that in time, a write waits for nearly full disks.
-// A disk may be full before the map says so. An upload therefore also waits a moment for those that have no spare.
+// A disk may be so before the map says it. Its host then warns the writer as soon as a piece arrives, however slow
+// the disk is (wire.Piece.Unawaited). An upload also waits a moment for the disks that have no spare, so that their
+// warnings can arrive.
 
 import (
 	"context"
@@ -108,7 +110,7 @@ func (f *flight) hasSpace(n topology.DiskNum) bool {
 	return !f.c.nearlyFull(&f.m.Disks[n])
 }
 
-// saidFullFor is how long a disk that has rejected a piece counts as nearly full, whatever the map says.
+// saidFullFor is how long a disk that has warned, or rejected a piece, counts as nearly full, whatever the map says.
 const saidFullFor = 10 * time.Minute
 
 // nearlyFull does not rely on the map alone, which lags behind, and stands still without a placement quorum.
@@ -146,9 +148,14 @@ func (f *flight) awaitWithoutSpare() {
 	}
 }
 
-// stopAwaiting keeps a slow disk from setting the latency of further uploads.
+// stopAwaiting keeps a slow disk from setting the latency of further uploads. One that has warned meanwhile is
+// awaited as long as any nearly full disk.
 func (f *flight) stopAwaiting() {
+	f.markOverdue()
 	for i, p := range f.states {
+		if f.mayLackSpace(p) {
+			continue
+		}
 		if awaited(p) {
 			f.c.unawaited.Store(f.m.Disks[p.on].ID, time.Now())
 		}
@@ -166,12 +173,19 @@ func (f *flight) mayLackSpace(p pieceState) bool {
 	return !silent
 }
 
-// markLate is called when the pieces on their way have taken StragglerTimeout longer than k others. A piece
-// is overdue only after twice that, because a full disk waits about as long for its compaction before it says so.
+// markLate is called when the pieces on their way have taken StragglerTimeout longer than k others.
 func (f *flight) markLate() {
 	for i := range f.states {
+		f.states[i].late = true
+	}
+	f.markOverdue()
+}
+
+// markOverdue allows twice StragglerTimeout, because a full disk waits about half of that for its compaction
+// before it says so.
+func (f *flight) markOverdue() {
+	for i := range f.states {
 		p := &f.states[i]
-		p.late = true
 		if f.mayLackSpace(*p) && time.Since(p.sent) >= 2*f.c.cfg.StragglerTimeout {
 			p.overdue = true
 			f.c.overdue.Store(f.m.Disks[p.on].ID, true)

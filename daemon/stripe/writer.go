@@ -189,7 +189,7 @@ func (d *directUpload) number(offset uint64) uint32 {
 func (d *directUpload) create(ctx context.Context, at topology.Seat, p *wire.Piece, handoff bool) error {
 	piece := &wire.NewPiece{
 		Grant: *d.grant, Stripe: d.number(p.Owner.Offset), Index: p.Index, Disk: p.Disk, Epoch: p.Epoch,
-		Written: p.Written, Data: p.Data, Sum: p.Sum,
+		Written: p.Written, Data: p.Data, Sum: p.Sum, Unawaited: p.Unawaited,
 	}
 	err := d.send(ctx, at.Host, piece)
 	if err == nil || ctx.Err() != nil || ashlar.Is(err, ashlar.Full) || ashlar.Is(err, ashlar.Corrupt) {

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -102,6 +103,16 @@ func (c *codec) time(t *time.Time) {
 		if *t = (time.Time{}); ns != 0 {
 			*t = time.Unix(0, int64(ns))
 		}
+	}
+}
+
+// lastFlag codes a flag at the end of a request. It takes a byte only if it is set, which version 6 rejects.
+func (c *codec) lastFlag(set *bool) {
+	switch {
+	case c.reading:
+		c.b, *set = bytes.CutPrefix(c.b, []byte{1})
+	case *set:
+		c.b = append(c.b, 1)
 	}
 }
 

@@ -70,7 +70,7 @@ func (b *bytesConn) fetch(ctx context.Context, name string, m message, dst []byt
 // PutPiece implements Pieces.
 func (b *bytesConn) PutPiece(ctx context.Context, p *Piece) error {
 	n := uint32(len(p.Data))
-	_, err := b.simple(ctx, callPut, func(c *codec) { c.piece(p); integer(c, &n) }, p.Data, 0)
+	_, err := b.simple(ctx, callPut, func(c *codec) { c.piece(p); integer(c, &n); c.lastFlag(&p.Unawaited) }, p.Data, 0)
 	return err
 }
 

@@ -148,7 +148,7 @@ func space(ctx context.Context, memory *buffer.Share, op string, n uint32) (*buf
 func (h *bytesHandler) put(in *incoming) error {
 	var p Piece
 	var n uint32
-	ctx, err := in.request(func(c *codec) { c.piece(&p); integer(c, &n) })
+	ctx, err := in.request(func(c *codec) { c.piece(&p); integer(c, &n); c.lastFlag(&p.Unawaited) })
 	if err != nil {
 		return err
 	}

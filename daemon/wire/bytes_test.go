@@ -213,6 +213,19 @@ func TestPiecesTravel(t *testing.T) {
 	}
 }
 
+func TestAPutSaysWhetherItIsAwaited(t *testing.T) {
+	r := &recorder{}
+	c, p := serve(t, r), aPiece([]byte("x"))
+	for _, p.Unawaited = range []bool{true, false} {
+		if err := c.PutPiece(t.Context(), p); err != nil || r.piece.Unawaited != p.Unawaited {
+			t.Errorf("%+v arrived: %v", r.piece, err)
+		}
+	}
+	if b := encode(func(c *codec) { c.lastFlag(new(false)) }); len(b) > 0 {
+		t.Errorf("version 6 would reject a put that ends with %x", b)
+	}
+}
+
 func TestEveryKindTravels(t *testing.T) {
 	r := &recorder{data: make([]byte, 10)}
 	c := serve(t, r)

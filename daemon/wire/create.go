@@ -30,10 +30,11 @@ type NewPiece struct {
 	Route  Route
 	Disk   ashlar.DiskID
 	Epoch  ashlar.Epoch
-	// Written, Data and Sum are those of a Piece.
-	Written time.Time
-	Data    []byte
-	Sum     uint32
+	// The rest is as in a Piece.
+	Written   time.Time
+	Data      []byte
+	Sum       uint32
+	Unawaited bool
 }
 
 // Route says where the host that receives a NewPiece stores it.
@@ -121,7 +122,7 @@ func (c *codec) uploadReport(r *UploadReport) {
 // CreatePiece implements PieceCreator.
 func (b *bytesConn) CreatePiece(ctx context.Context, p *NewPiece) error {
 	n := uint32(len(p.Data))
-	_, err := b.simple(ctx, callCreate, func(c *codec) { c.newPiece(p); integer(c, &n) }, p.Data, 0)
+	_, err := b.simple(ctx, callCreate, func(c *codec) { c.newPiece(p); integer(c, &n); c.lastFlag(&p.Unawaited) }, p.Data, 0)
 	return err
 }
 
@@ -146,7 +147,7 @@ func (h *bytesHandler) create(in *incoming) error {
 	}
 	var p NewPiece
 	var n uint32
-	ctx, err := in.request(func(c *codec) { c.newPiece(&p); integer(c, &n) })
+	ctx, err := in.request(func(c *codec) { c.newPiece(&p); integer(c, &n); c.lastFlag(&p.Unawaited) })
 	if err != nil {
 		return err
 	}

@@ -48,6 +48,10 @@ func TestDirectWritesTravel(t *testing.T) {
 	if err := host.CreatePiece(t.Context(), p); err != nil || !reflect.DeepEqual(<-s.got, p) || !grant.Valid() {
 		t.Errorf("another piece arrived, or %v", err)
 	}
+	p.Unawaited = true
+	if err := host.CreatePiece(t.Context(), p); err != nil || !reflect.DeepEqual(<-s.got, p) {
+		t.Errorf("an unawaited piece arrived as another, or %v", err)
+	}
 	r := &UploadReport{Grant: grant, State: UploadStored, Epoch: 9, Stripes: 4, Pieces: []ReportedPiece{{}, {3, 5, PieceInFlight, written, p.Disk}}}
 	if err := host.ReportUpload(t.Context(), r); err != nil || !reflect.DeepEqual(<-s.got, r) {
 		t.Errorf("another report arrived, or %v", err)

@@ -48,6 +48,9 @@ type Piece struct {
 	// Sum is the CRC-32C of Data, computed where the piece was made. Whoever
 	// takes Data off a network verifies it. It may be missing within a process.
 	Sum uint32
+	// Unawaited: the sender may acknowledge the write before the response. A disk that may run out of space then
+	// responds with Full at once, and the sender repeats the put without this. It needs feature level 7.
+	Unawaited bool
 }
 
 // EncryptedOwner is an owner as a record has it, whose Bucket and Key are encrypted.

@@ -170,6 +170,7 @@ func (l *diskLog) access(ctx context.Context, do func() error) error {
 func (l *diskLog) Append(ctx context.Context, rec *segment.Record) error {
 	r := *rec
 	r.Data = bytes.Clone(rec.Data)
+	r.Unawaited = false // fits decides when the disk is full, and a real log must take the rest
 	if isCopy(r.Written) {
 		l.w.delay(ctx, l.w.shape.MoveDelay)
 	}
