@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ashlar/placement/health"
+	"ashlar/segment/format"
 )
 
 // contentAt is the content of a disk in one of its states.
@@ -28,6 +29,9 @@ func (d *disk) content() []health.Held {
 		}
 		all[at].Pieces++
 		all[at].RecordBytes += uint64(space(r))
+		if !kind.Journal { // recordOverhead includes the footer entry, which the status adds to the report
+			all[at].RecordBytes -= format.EntryBytes
+		}
 		all[at].StripeBytes += uint64(r.StripeBytes)
 	}
 	slices.SortFunc(all, compareKinds)

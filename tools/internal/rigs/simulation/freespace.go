@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/ec"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/segment"
@@ -183,7 +184,7 @@ func (x *mix) add(s topology.Settings, stripes float64, length uint32) float64 {
 	if length <= s.SmallMax {
 		code = s.Small
 	}
-	piece := float64(length)/float64(code.K) + recordOverhead
+	piece := float64(ec.NewLayout(code, int(length)).PieceBytes() + recordOverhead)
 	for i := range code.Pieces() {
 		x.objects[i] += stripes * piece
 	}

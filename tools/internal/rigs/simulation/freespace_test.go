@@ -3,6 +3,7 @@
 package simulation
 
 import (
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -54,6 +55,24 @@ func TestEachFigureOfFreeSpaceIsCompared(t *testing.T) {
 					t.Errorf("the model believes false %s of %s: %s", c.figure, of, doubts)
 				}
 			}
+		}
+	})
+}
+
+// Large objects stand in for what the content lacks to 1 % of the disks. That is a difference, so among tiny objects
+// a few miscounted bytes in each piece would use up the margin of the comparison.
+func TestTheModelAndTheReportsCountTheSameBytes(t *testing.T) {
+	withTwoMedia(t, func(j *journalRun, _, _ []*disk) {
+		j.writeToFullDisks(j.fork(), 24) // none is full
+		st, err := j.operator.Status(j.ctx)
+		must(err)
+		m := j.operator.Map()
+		class, _ := m.Class(otherClass) // it has no journal
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		got, want := st.Classes[1], j.freeSpace(m, class.Table, j.arriving(m)).rawPerByte.least
+		if got.Capacity.StoredBytes == 0 || math.Abs(got.Room.RawPerByte/want-1) > 0.001 {
+			t.Errorf("each of %d bytes takes %f raw bytes, and %f in the model", got.Capacity.StoredBytes, got.Room.RawPerByte, want)
 		}
 	})
 }
