@@ -395,7 +395,7 @@ func FaultSwitch(dir, disk string) string {
 
 // readSmart notes what a disk has last said of itself.
 func (d *disks) readSmart(s *slot, disk *diskmgr.Disk) {
-	smart := d.smartOf(disk.Label().Serial)
+	smart := d.smartOf(disk.Label())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if smart.Known || !d.cfg.SpinDown { // a disk that rests is not asked
@@ -403,15 +403,15 @@ func (d *disks) readSmart(s *slot, disk *diskmgr.Disk) {
 	}
 }
 
-// smartOf is what the disk with that serial said of itself when the one who may
+// smartOf is what the disk with that label said of itself when the one who may
 // ask it did so last.
-func (d *disks) smartOf(serial string) placehealth.DiskSmart {
-	f, ok := smart.Read(cmp.Or(d.cfg.SmartDir, smart.Dir), serial, time.Now())
+func (d *disks) smartOf(l label.Label) placehealth.DiskSmart {
+	f, ok := smart.Read(cmp.Or(d.cfg.SmartDir, smart.Dir), l.Disk.String(), time.Now())
 	if !ok {
 		return placehealth.DiskSmart{}
 	}
 	return placehealth.DiskSmart{
-		Known: true, Serial: serial, Failing: f.Failing, Concern: strings.Join(f.Concerns(), ", "), Reallocated: f.Reallocated,
+		Known: true, Serial: cmp.Or(f.Serial, l.Serial), Failing: f.Failing, Concern: strings.Join(f.Concerns(), ", "), Reallocated: f.Reallocated,
 		Pending: f.Pending, Uncorrectable: f.Uncorrectable, LinkCRC: f.LinkCRC, Wear: f.Wear, Temperature: f.Temperature,
 	}
 }

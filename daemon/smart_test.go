@@ -13,7 +13,7 @@ import (
 )
 
 // TestWhatADiskSaysOfItselfIsReported, fault 31: from the file that ashlar disk smart
-// leaves to the heartbeat. A disk is known by the serial that it had when it was
+// leaves to the heartbeat. It is reported with the serial that it had when it was
 // claimed; loop devices have none, so the machine is made to name one.
 func TestWhatADiskSaysOfItselfIsReported(t *testing.T) {
 	d := testDisks(t, 1)
@@ -28,6 +28,7 @@ func TestWhatADiskSaysOfItselfIsReported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	id := disk.Label().Disk
 	if err := disk.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -42,13 +43,13 @@ func TestWhatADiskSaysOfItselfIsReported(t *testing.T) {
 			d.updateMode(t.Context(), s, s.disk, s.wal, true)
 		}
 		if r, known := d.slots[0].report(); !known || r.Smart.Known {
-			t.Errorf("the disk without a serial: %+v", r)
+			t.Errorf("the other disk: %+v", r)
 		}
 	}
 	facts := smart.Facts{Version: smart.Version, Failing: true, Pending: 8, Reallocated: smart.Unknown, Temperature: 34}
 	for what, taken := range map[string]time.Time{"now": time.Now(), "long ago": time.Now().Add(-2 * smart.MaxAge)} {
 		facts.Taken = taken
-		if err := smart.Write(d.cfg.SmartDir, "ZL2A7K10", facts); err != nil {
+		if err := smart.Write(d.cfg.SmartDir, id.String(), facts); err != nil {
 			t.Fatal(err)
 		}
 		look()

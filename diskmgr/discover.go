@@ -52,6 +52,8 @@ type Found struct {
 	Consent string
 	// Label is the label of a disk that is ours or foreign, if it is sound.
 	Label label.Label
+	// TimedOut says that the device did not respond, so it may have a label.
+	TimedOut bool
 	// kind is that of the refusal to claim it, and final says that no consent
 	// overrules it.
 	kind  ashlar.Kind
@@ -141,7 +143,9 @@ func lookInTime(ctx context.Context, d probe.Device, cluster ashlar.ClusterID) F
 	case f := <-result:
 		return f
 	case <-ctx.Done():
-		return notOurs(d, ashlar.Unavailable, fmt.Sprintf("does not respond within %v", lookTimeout))
+		f := notOurs(d, ashlar.Unavailable, fmt.Sprintf("does not respond within %v", lookTimeout))
+		f.TimedOut = true
+		return f
 	}
 }
 

@@ -30,7 +30,7 @@ func Ask(ctx context.Context, tool, device string) (Facts, error) {
 	const op = "smart: ask"
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, tool, "--json", "--all", device)
+	cmd := exec.CommandContext(ctx, tool, "--json", "--all", "--log=devstat", device)
 	cmd.WaitDelay = time.Second
 	cmd.Env = append(os.Environ(), "LC_ALL=C")
 	out, err := cmd.Output()

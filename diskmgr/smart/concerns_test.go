@@ -13,6 +13,9 @@ import (
 // parsed returns the facts of an output with these fields.
 func parsed(t *testing.T, exitStatus int, fields ...string) Facts {
 	t.Helper()
+	if !strings.Contains(strings.Join(fields, ""), "smart_status") {
+		fields = append(fields, `"smart_status":{"passed":true}`)
+	}
 	fields = append(fields, `"temperature":{"current":30}`)
 	f, err := Parse(fmt.Appendf(nil, `{"smartctl":{"exit_status":%d},%s}`, exitStatus, strings.Join(fields, ",")))
 	if err != nil {
@@ -22,6 +25,10 @@ func parsed(t *testing.T, exitStatus int, fields ...string) Facts {
 }
 
 func attributes(rows string) string { return `"ata_smart_attributes":{"table":[` + rows + `]}` }
+
+func deviceStatistic(page, offset int, value string) string {
+	return fmt.Sprintf(`"ata_device_statistics":{"pages":[{"number":%d,"table":[{"offset":%d,"value":%s}]}]}`, page, offset, value)
+}
 
 func nvmeHealth(fields string) string { return `"nvme_smart_health_information_log":{` + fields + `}` }
 
@@ -46,6 +53,14 @@ func TestOnlyAPredictionMeansFailing(t *testing.T) {
 		attributes(`{"id":198,"name":"Host_Reads_GiB","raw":{"value":900,"string":"900"}}`): "",
 		attributes(`{"id":198,"raw":{"value":900,"string":"0/900"}}`):                       "",
 		attributes(`{"id":5,"raw":{"value":8589934592000,"string":"0 (2000 0)"}}`):          "",
+		deviceStatistic(4, 8, "4294967295"):                                                 "",
+		deviceStatistic(3, 0x20, `200,"flags":{"normalized":true}`):                         "",
+		deviceStatistic(4, 8, "4000") + "," + attributes(`{"id":187,"raw":{"value":0}}`):    "",
+
+		// This count flips between 0 and 1 on a healthy drive.
+		attributes(`{"id":197,"name":"Current_Pending_ECC_Cnt","raw":{"value":1}}`):   "",
+		attributes(`{"id":197,"name":"Current_Pending_ECC_Cnt","raw":{"value":2}}`):   "2 sectors cannot be read and wait to be replaced",
+		`"model_name":"CT500MX500SSD1",` + attributes(`{"id":197,"raw":{"value":1}}`): "",
 	} {
 		f := parsed(t, 0, fields)
 		if got := strings.Join(f.Concerns(), "; "); got != want {
@@ -102,6 +117,9 @@ func TestACountWarnsWhileItGrows(t *testing.T) {
 		"ATA pending":                        attributes(`{"id":197,"raw":{"value":%d}}`),
 		"ATA reported":                       attributes(`{"id":187,"raw":{"value":%d}},{"id":198,"raw":{"value":0}}`),
 		"ATA offline, beside a larger count": attributes(`{"id":187,"raw":{"value":999}},{"id":198,"raw":{"value":%d}}`),
+		"ATA statistic of reallocations":     deviceStatistic(3, 0x20, "%d"),
+		"ATA statistic of pending sectors":   deviceStatistic(3, 0x38, "%d"),
+		"ATA statistic, beside an attribute": deviceStatistic(4, 8, "%d") + `,"rotation_rate":7200,` + attributes(`{"id":187,"raw":{"value":0}}`),
 		"SCSI defects":                       `"scsi_grown_defect_list":%d`,
 		"SCSI pending":                       `"scsi_pending_defects":{"count":%d}`,
 		"SCSI uncorrected":                   `"scsi_error_counter_log":{"verify":{"total_uncorrected_errors":%d}}`,
@@ -126,6 +144,7 @@ func TestACountWarnsWhileItGrows(t *testing.T) {
 			}
 			for range 14 {
 				read("a count of unknown age", day, 200, true)
+				read("the count cannot be read", 0, Unknown, true)
 			}
 			read("after 14 days", day, 200, false)
 			read("no count", day, Unknown, false)
@@ -142,6 +161,9 @@ func TestACountWarnsWhileItGrows(t *testing.T) {
 				t.Fatal(err)
 			}
 			read("a damaged history", day, 151, true)
+			for range 16 {
+				read("the counter is at its limit", day, 65535, true)
+			}
 		})
 	}
 }

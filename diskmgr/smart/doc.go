@@ -7,13 +7,14 @@
 // /run/ashlar/smart. The daemon and `ashlar disk list` read these files; one that
 // is missing, unreadable or older than MaxAge says nothing.
 //
-//	smartctl --json ──► Parse ──► Facts ──► Write ──► /run/ashlar/smart/SERIAL.json ──► Read
+//	smartctl --json ──► Parse ──► Facts ──► Write ──► /run/ashlar/smart/ID.json ──► Read
 //
+// ID is the disk's id, because drives behind a bridge can share a serial number.
 // A file is one JSON object, replaced as a whole: version 1, the fields of Facts.
 // Fields are only ever added; a reader passes over those that it does not know,
 // and over files of another version.
 //
-// A count of errors is a concern only while it grows. Track keeps each disk's last counts in
-// /var/lib/ashlar/smart/history/SERIAL.json, which outlasts a reboot. Losing that file only
-// repeats a warning.
+// A count of errors is a concern only while it grows, and a warning must outlast a disk that stops
+// reporting it. So Track keeps each disk's last facts in /var/lib/ashlar/smart/history/ID.json,
+// which outlasts a reboot. If that file is lost, only what the disk reports now counts, as new.
 package smart

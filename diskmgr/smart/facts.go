@@ -16,6 +16,10 @@ type Facts struct {
 	Model    string    `json:"model"`
 	Protocol string    `json:"protocol"` // ATA, SCSI or NVMe
 	Taken    time.Time `json:"taken"`
+	// Repeated is when RepeatWarnings last stored these facts again, for lack of newer ones.
+	Repeated time.Time `json:"repeated,omitzero"`
+	// Unassessed says that the disk gave no overall assessment of its health.
+	Unassessed bool `json:"unassessed,omitempty"`
 	// Failing is the disk's own verdict: it expects to fail, and Verdict says in
 	// what words.
 	Failing bool   `json:"failing"`
@@ -74,8 +78,11 @@ func (f *Facts) Concerns() []string {
 	add(f.Reallocated > reallocatedMax && !f.Stable.Reallocated, "%d sectors were replaced", f.Reallocated)
 	add(f.Wear >= wearMax, "%d %% of its life for writes is used up", f.Wear)
 	add(f.Temperature >= temperatureMax, "it has %d °C", f.Temperature)
+	add(len(all) > 0 && f.outdated(), "it was last read on %s", f.Taken.Format(time.DateOnly))
 	return all
 }
+
+func (f *Facts) outdated() bool { return f.Repeated.Sub(f.Taken) > MaxAge }
 
 // Summary is the six numbers in a line, for lists; a number that is not reported
 // is left out.
@@ -94,6 +101,9 @@ func (f *Facts) Summary() string {
 		if n.value != Unknown {
 			parts = append(parts, fmt.Sprintf("%d %s", n.value, n.unit))
 		}
+	}
+	if f.outdated() {
+		parts = append(parts, "last read on "+f.Taken.Format(time.DateOnly))
 	}
 	text := strings.Join(parts, ", ")
 	if f.Failing {

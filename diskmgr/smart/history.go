@@ -2,8 +2,10 @@ package smart
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"ashlar"
@@ -16,6 +18,8 @@ const (
 	// gapMax is the most that the time between two readings counts. So neither a step of the clock
 	// nor weeks without power end a warning that nobody could see.
 	gapMax = 24 * time.Hour
+	// saturatedCount is where a counter of 16 bits stops, however many errors follow.
+	saturatedCount = 1<<16 - 1
 )
 
 // history is what is kept of a disk across reboots.
@@ -25,6 +29,7 @@ type history struct {
 	Pending             trend     `json:"pending"`
 	Uncorrectable       trend     `json:"uncorrectable"`
 	LesserUncorrectable trend     `json:"lesser_uncorrectable"`
+	Last                Facts     `json:"last,omitzero"`
 }
 
 // trend is the last known value of a count, and for how long it has not grown.
@@ -36,7 +41,7 @@ type trend struct {
 func (t *trend) observe(count int64, elapsed time.Duration) {
 	switch {
 	case count == Unknown:
-	case count > t.Count:
+	case count > t.Count, count == saturatedCount:
 		*t = trend{Count: count}
 	default:
 		*t = trend{Count: count, Quiet: min(t.Quiet+elapsed, stableAfter)}
@@ -45,12 +50,28 @@ func (t *trend) observe(count int64, elapsed time.Duration) {
 
 func (t *trend) stable() bool { return t.Quiet >= stableAfter }
 
-// Track sets f.Stable from the disk's history below dir, and adds f to that history. If the history
-// is missing or damaged, all counts are new. An error means only that f could not be added.
-func (f *Facts) Track(dir, serial string) error {
-	name := path(filepath.Join(dir, "history"), serial)
-	var h history
-	if text, err := os.ReadFile(name); err != nil || json.Unmarshal(text, &h) != nil {
+func historyDir(stateDir string) string { return filepath.Join(stateDir, "history") }
+
+func readHistory(name string) (h history, found bool) {
+	text, err := os.ReadFile(name)
+	found = err == nil && json.Unmarshal(text, &h) == nil
+	return h, found
+}
+
+// RenameHistory gives a disk the history that version 6 kept under its serial number, if there is one.
+func RenameHistory(stateDir, serial, disk string) {
+	source, target := path(historyDir(stateDir), serial), path(historyDir(stateDir), disk)
+	if _, found := readHistory(target); !found {
+		_ = ashlar.RenameFile(source, target) // without it, the counts are new
+	}
+}
+
+// Track completes f from the history of the disk with that id, and adds f to that history. If the history
+// is missing, damaged or of another drive, all counts are new. An error means only that f could not be added.
+func (f *Facts) Track(stateDir, disk string) error {
+	name := path(historyDir(stateDir), disk)
+	h, found := readHistory(name)
+	if cloned := h.Last.Serial != "" && f.Serial != "" && h.Last.Serial != f.Serial; !found || cloned {
 		h = history{Taken: f.Taken}
 	}
 	elapsed := min(max(f.Taken.Sub(h.Taken), 0), gapMax)
@@ -64,10 +85,47 @@ func (f *Facts) Track(dir, serial string) error {
 	f.Stable.Reallocated = h.Reallocated.stable()
 	f.Stable.Pending = h.Pending.stable()
 	f.Stable.Uncorrectable = h.Uncorrectable.stable() && h.LesserUncorrectable.stable()
+	f.keepWarnings(&h.Last)
+	h.Last = *f
 	if err := h.write(name); err != nil {
-		return ashlar.E("smart: write the history", serial, ashlar.Unavailable, err)
+		return ashlar.E("smart: write the history", disk, ashlar.Unavailable, err)
 	}
 	return nil
+}
+
+// keepWarnings takes from the last facts what a disk that got worse may no longer report.
+func (f *Facts) keepWarnings(last *Facts) {
+	keep := func(count *int64, lastCount int64, stable bool) {
+		if *count == Unknown && lastCount > 0 && !stable {
+			*count = lastCount
+		}
+	}
+	keep(&f.Reallocated, last.Reallocated, f.Stable.Reallocated)
+	keep(&f.Pending, last.Pending, f.Stable.Pending)
+	keep(&f.Uncorrectable, last.Uncorrectable, f.Stable.Uncorrectable)
+	if last.Wear >= wearMax { // wear does not heal: its counter has wrapped around, or is saturated
+		f.Wear = max(f.Wear, last.Wear)
+	}
+	if last.Failing && !f.Failing && f.Unassessed {
+		f.Failing, f.Verdict = true, last.Verdict
+	}
+}
+
+// RepeatWarnings writes to dir the last facts of each disk that had a concern. Call it before the disks are
+// asked, so that the warning of one that no longer responds neither expires nor ends with a reboot.
+func RepeatWarnings(stateDir, dir string, now time.Time) error {
+	entries, err := os.ReadDir(historyDir(stateDir))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	for _, entry := range entries {
+		disk, isHistory := strings.CutSuffix(entry.Name(), ".json")
+		if h, found := readHistory(path(historyDir(stateDir), disk)); isHistory && found && len(h.Last.Concerns()) > 0 {
+			h.Last.Repeated = now.UTC()
+			err = errors.Join(err, Write(dir, disk, h.Last))
+		}
+	}
+	return err
 }
 
 func (h *history) write(name string) error {

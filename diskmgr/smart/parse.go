@@ -24,9 +24,15 @@ type output struct {
 	Device struct {
 		Protocol string `json:"protocol"`
 	} `json:"device"`
-	Model       string `json:"model_name"`
-	ScsiModel   string `json:"scsi_model_name"`
-	Serial      string `json:"serial_number"`
+	Model     string `json:"model_name"`
+	ScsiModel string `json:"scsi_model_name"`
+	Serial    string `json:"serial_number"`
+	Firmware  string `json:"firmware_version"`
+	// RotationRate is 0 for an SSD.
+	RotationRate number `json:"rotation_rate"`
+	SmartSupport struct {
+		Available *bool `json:"available"`
+	} `json:"smart_support"`
 	SmartStatus *struct {
 		Passed *bool `json:"passed"`
 		Scsi   struct {
@@ -43,7 +49,8 @@ type output struct {
 	Attributes struct {
 		Table []attribute `json:"table"`
 	} `json:"ata_smart_attributes"`
-	Nvme *struct {
+	Statistics statistics `json:"ata_device_statistics"`
+	Nvme       *struct {
 		CriticalWarning number  `json:"critical_warning"`
 		PercentageUsed  *number `json:"percentage_used"`
 		MediaErrors     *number `json:"media_errors"`
@@ -91,6 +98,19 @@ func (a *attribute) errorCount() int64 {
 	return int64(a.Raw.Value)
 }
 
+// pendingFlips reports whether the count of pending sectors goes to 1 and back in normal operation.
+func (o *output) pendingFlips(a *attribute) bool {
+	return a.Name == "Current_Pending_ECC_Cnt" || a.Name == "Bogus_Current_Pend_Sect" || strings.Contains(o.Model, "MX500")
+}
+
+// assessed reports whether the output has the disk's own assessment. A virtual disk passes without having one.
+func (o *output) assessed() bool {
+	if o.SmartStatus == nil || o.SmartStatus.Passed == nil {
+		return o.Nvme != nil
+	}
+	return !*o.SmartStatus.Passed || o.SmartSupport.Available == nil || *o.SmartSupport.Available
+}
+
 // number is a count, however it is written: NVMe counts in 128 bits, which
 // smartctl prints as a number where it fits, and else as a string beside it.
 type number int64
@@ -128,7 +148,7 @@ const notAsked = 1<<0 | 1<<1
 // it, as it does for a predicted failure.
 const scsiWarning = 0x0b
 
-// Parse reads the output of smartctl --json --all, of ATA,
+// Parse reads the output of smartctl --json --all --log=devstat, of ATA,
 // SCSI and NVMe disks. Kinds: Unavailable if smartctl could not ask the disk, in
 // its own words; Invalid if this is not its output.
 func Parse(p []byte) (Facts, error) {
@@ -148,6 +168,7 @@ func Parse(p []byte) (Facts, error) {
 		Version: Version, Serial: o.Serial, Model: o.Model, Protocol: o.Device.Protocol,
 		Reallocated: Unknown, Pending: Unknown, Uncorrectable: Unknown, LinkCRC: Unknown, Wear: Unknown,
 		Temperature: or(o.Temperature.Current), SelfTestFailed: selfTestFailed(p, o.Smartctl.ExitStatus),
+		Unassessed: !o.assessed(),
 	}
 	if f.Model == "" {
 		f.Model = o.ScsiModel
@@ -165,36 +186,37 @@ func Parse(p []byte) (Facts, error) {
 	switch {
 	case o.Nvme != nil:
 		o.nvme(&f)
-	case len(o.Attributes.Table) > 0:
+	case len(o.Attributes.Table) > 0 || len(o.Statistics.Pages) > 0:
 		o.ata(&f)
 	default:
 		o.scsi(&f)
 	}
-	if f.Wear == Unknown {
-		f.Wear = or(o.Endurance.Percent)
+	if f.Temperature == 0 { // what a disk without a sensor reports
+		f.Temperature = Unknown
 	}
-	if o.SmartStatus == nil && f.Summary() == "" {
-		return Facts{}, ashlar.E(op, "", ashlar.Unavailable, errors.New("the disk says nothing of itself"))
+	if f.Unassessed && max(f.Reallocated, f.Pending, f.Uncorrectable, f.Wear) == Unknown && len(f.Concerns()) == 0 {
+		return Facts{}, ashlar.E(op, "", ashlar.Unavailable, errors.New("the disk has no SMART data"))
 	}
 	return f, nil
 }
 
-// lifeLeft are the attributes whose normalized value counts down from 100 with
-// the life of an SSD, by vendor; the first that is there is taken.
-var lifeLeft = []int{231, 233, 202, 177}
-
 func (o *output) ata(f *Facts) {
 	var failed, usage []string
+	reported, found := int64(Unknown), int64(Unknown) // to the host; by the disk itself
 	for _, a := range o.Attributes.Table {
 		raw := a.errorCount()
 		switch a.ID {
 		case 5:
 			f.Reallocated = raw
 		case 197:
+			if raw == 1 && o.pendingFlips(&a) {
+				raw = 0
+			}
 			f.Pending = raw
-		case 187, 198: // reported to the host, found by the disk itself
-			f.LesserUncorrectable = max(0, min(f.Uncorrectable, raw))
-			f.Uncorrectable = max(f.Uncorrectable, raw)
+		case 187:
+			reported = raw
+		case 198:
+			found = raw
 		case 199:
 			f.LinkCRC = raw
 		}
@@ -206,15 +228,12 @@ func (o *output) ata(f *Facts) {
 			failed = append(failed, a.Name)
 		}
 	}
-	for _, id := range lifeLeft {
-		i := slices.IndexFunc(o.Attributes.Table, func(a attribute) bool { return a.ID == id })
-		if name := ""; i >= 0 {
-			if name = o.Attributes.Table[i].Name; strings.Contains(name, "Wear") || strings.Contains(name, "Life") {
-				f.Wear = max(0, 100-int64(o.Attributes.Table[i].Value))
-				break
-			}
-		}
-	}
+	f.Reallocated = o.errorCount(reallocatedSectors, f.Reallocated)
+	f.Pending = o.errorCount(pendingSectors, f.Pending)
+	f.LinkCRC = o.errorCount(interfaceCRCErrors, f.LinkCRC)
+	f.Wear = o.ataWear()
+	reported = o.errorCount(reportedUncorrectable, reported)
+	f.Uncorrectable, f.LesserUncorrectable = max(reported, found), max(0, min(reported, found))
 	if len(usage) > 0 {
 		f.Warning = "a usage attribute has reached its threshold: " + strings.Join(usage, ", ")
 	}
@@ -228,7 +247,7 @@ var warnings = []string{"few spare blocks are left", "", "its reliability is deg
 
 func (o *output) nvme(f *Facts) {
 	f.Uncorrectable = or(o.Nvme.MediaErrors)
-	f.Wear = or(o.Nvme.PercentageUsed)
+	f.Wear = or(o.Nvme.PercentageUsed, o.Endurance.Percent)
 	if f.Temperature == Unknown {
 		f.Temperature = or(o.Nvme.Temperature)
 	}
@@ -252,7 +271,7 @@ func (o *output) nvme(f *Facts) {
 func (o *output) scsi(f *Facts) {
 	f.Reallocated = or(o.Grown)
 	f.Pending = or(o.Pending.Count)
-	f.Wear = or(o.ScsiEndurance)
+	f.Wear = or(o.ScsiEndurance, o.Endurance.Percent)
 	for _, log := range []string{"read", "write", "verify"} {
 		if n := o.Errors[log].Uncorrected; n != nil {
 			f.Uncorrectable = max(f.Uncorrectable, 0)

@@ -141,7 +141,7 @@ func TestAsk(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The exit status of a failing disk is 8: that is an answer, not an error.
-	f, err := smart.Ask(t.Context(), tool(t, `[ "$*" = "--json --all /dev/x" ] && cat `+dir+`/nvme-failing.json; exit 8`), "/dev/x")
+	f, err := smart.Ask(t.Context(), tool(t, `[ "$*" = "--json --all --log=devstat /dev/x" ] && cat `+dir+`/nvme-failing.json; exit 8`), "/dev/x")
 	if err != nil || !f.Failing || time.Since(f.Taken) > time.Minute {
 		t.Errorf("%+v, %v", f, err)
 	}

@@ -1,6 +1,7 @@
 package smart
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -23,42 +24,41 @@ const (
 	fileBytesMax = 64 * ashlar.KiB
 )
 
-// path is the file of a disk. Serials are the vendors' own: what could mean
-// something to a file system is replaced.
-func path(dir, serial string) string {
+// path is the file of a disk. What could mean something to a file system is replaced.
+func path(dir, disk string) string {
 	name := strings.Map(func(r rune) rune {
 		if r == '-' || r == '_' || '0' <= r && r <= '9' || 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' {
 			return r
 		}
 		return '_'
-	}, serial)
+	}, disk)
 	return filepath.Join(dir, name+".json")
 }
 
-// Write puts the facts of the disk with that serial in their place: whoever reads
+// Write puts the facts of the disk with that id in their place: whoever reads
 // sees the old ones or the new.
-func Write(dir, serial string, f Facts) error {
+func Write(dir, disk string, f Facts) error {
 	const op = "smart: write"
-	if serial == "" {
-		return ashlar.E(op, "", ashlar.Invalid, errors.New("the disk has no serial"))
+	if disk == "" {
+		return ashlar.E(op, "", ashlar.Invalid, errors.New("the disk has no id"))
 	}
 	b, err := json.Marshal(f)
 	if err != nil {
-		return ashlar.E(op, serial, ashlar.Internal, err)
+		return ashlar.E(op, disk, ashlar.Internal, err)
 	}
-	if err := ashlar.WriteFile(path(dir, serial), append(b, '\n'), 0o644); err != nil {
-		return ashlar.E(op, serial, ashlar.Unavailable, err)
+	if err := ashlar.WriteFile(path(dir, disk), append(b, '\n'), 0o644); err != nil {
+		return ashlar.E(op, disk, ashlar.Unavailable, err)
 	}
 	return nil
 }
 
-// Read returns what the disk with that serial said last, if it was asked at all,
-// and not longer than MaxAge before now. Whatever else is wrong means that nothing
+// Read returns what the disk with that id said last, if that was taken or repeated
+// not longer than MaxAge before now. Whatever else is wrong means that nothing
 // is known, which is no error.
-func Read(dir, serial string, now time.Time) (Facts, bool) {
-	name := path(dir, serial)
+func Read(dir, disk string, now time.Time) (Facts, bool) {
+	name := path(dir, disk)
 	info, err := os.Stat(name)
-	if serial == "" || err != nil || !info.Mode().IsRegular() || info.Size() > fileBytesMax {
+	if disk == "" || err != nil || !info.Mode().IsRegular() || info.Size() > fileBytesMax {
 		return Facts{}, false
 	}
 	b, err := os.ReadFile(name)
@@ -66,7 +66,7 @@ func Read(dir, serial string, now time.Time) (Facts, bool) {
 		return Facts{}, false
 	}
 	f, err := decode(b)
-	age := now.Sub(f.Taken)
+	age := now.Sub(cmp.Or(f.Repeated, f.Taken))
 	return f, err == nil && age <= MaxAge && age >= -MaxAge
 }
 

@@ -127,7 +127,7 @@ func newDiskRow(f diskmgr.Found, smartDir string) diskRow {
 	if drives.UnknownContent(f) != "" {
 		row.Why += ": claim with --accept-erasure " + diskmgr.ConsentName(f.Device)
 	}
-	if facts, ok := smart.Read(smartDir, cmp.Or(f.Label.Serial, f.Device.Serial), time.Now()); ok {
+	if facts, ok := smart.Read(smartDir, f.Label.Disk.String(), time.Now()); ok {
 		row.Smart = &facts
 	}
 	return row

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -30,8 +31,9 @@ and ashlar disk list.
 
 ashlar-smart.timer runs this command, because it needs CAP_SYS_RAWIO and, for NVMe,
 CAP_SYS_ADMIN, which the daemon does not have. It is not an error if smartctl (package
-smartmontools) is missing or a disk has no SMART data. With spin-down in daemon.toml, drives
-that were idle since the last run are skipped.`,
+smartmontools) is missing or a disk has no SMART data. A drive that does not respond in time is
+an error, and keeps its last warning. With spin-down in daemon.toml, drives that were idle since
+the last run are skipped.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			tool, err := smart.Tool()
@@ -63,7 +65,7 @@ that were idle since the last run are skipped.`,
 }
 
 // askAll asks the disks that are ours, one after the other, and leaves one file
-// for each. A disk that does not answer keeps its last file, which grows old.
+// for each. A disk that does not answer keeps its warning, or else its last file grows old.
 func askAll(ctx context.Context, out io.Writer, tool, dir string, found []diskmgr.Found) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -72,24 +74,27 @@ func askAll(ctx context.Context, out io.Writer, tool, dir string, found []diskmg
 	if dir == smart.Dir {
 		stateDir = smartStateDir
 	}
-	var errs []error
+	errs := []error{smart.RepeatWarnings(stateDir, dir, time.Now())}
 	for _, f := range found {
+		if f.TimedOut {
+			errs = append(errs, fmt.Errorf("%s %s, so its SMART data was not read: check the drive and its cable", f.Device.Path, f.Why))
+		}
 		if f.State != diskmgr.Ours {
 			continue
 		}
-		// The daemon looks for the serial that the label has.
-		serial := f.Label.Serial
+		id := f.Label.Disk.String()
 		switch facts, err := smart.Ask(ctx, tool, cmp.Or(f.Device.Drive, f.Device.Path)); {
-		case serial == "":
-			fmt.Fprintf(out, "%s  %s: has no serial\n", f.Device.Path, f.Label.Name)
+		case errors.Is(err, context.DeadlineExceeded):
+			errs = append(errs, fmt.Errorf("%s  %s: smartctl did not finish in time: check the drive and its cable", f.Device.Path, f.Label.Name))
 		case err != nil:
 			fmt.Fprintf(out, "%s  %s: %v\n", f.Device.Path, f.Label.Name, err)
 		default:
-			fmt.Fprintf(out, "%s  %s %s: %s\n", f.Device.Path, f.Label.Name, serial, facts.Summary())
-			if err := facts.Track(stateDir, serial); err != nil { // the results are still valid
+			smart.RenameHistory(stateDir, f.Label.Serial, id)
+			if err := facts.Track(stateDir, id); err != nil { // the results are still valid
 				fmt.Fprintf(out, "%s  %s: %v\n", f.Device.Path, f.Label.Name, err)
 			}
-			errs = append(errs, smart.Write(dir, serial, facts))
+			fmt.Fprintf(out, "%s  %s %s: %s\n", f.Device.Path, f.Label.Name, cmp.Or(f.Label.Serial, "(no serial)"), facts.Summary())
+			errs = append(errs, smart.Write(dir, id, facts))
 		}
 	}
 	return errors.Join(errs...)
