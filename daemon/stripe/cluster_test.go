@@ -27,6 +27,7 @@ type fault struct {
 	failPut func(index uint8) bool
 	gate    func() // every call runs it first
 	warn    func() // an unawaited put runs only this, and is Full
+	older   bool   // an unawaited put is Invalid
 }
 
 // memDisk holds pieces in memory and misbehaves on request.
@@ -90,6 +91,9 @@ func (h *memHost) PutPiece(ctx context.Context, p *wire.Piece) error {
 	d, f, err := h.enter(ctx, p.Disk)
 	if err != nil {
 		return err
+	}
+	if f.older && p.Unawaited {
+		return ashlar.E("mem", p.Disk.String(), ashlar.Invalid, nil)
 	}
 	if f.full {
 		return ashlar.E("mem", p.Disk.String(), ashlar.Full, nil)

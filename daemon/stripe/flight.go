@@ -325,8 +325,11 @@ func (f *flight) report() {
 func (f *flight) put(m *topology.Map, p *wire.Piece, at func(*topology.Map) topology.Seat, handoff bool) error {
 	for again := false; ; again = true {
 		err := f.putOnce(m, p, at(m), handoff)
-		if p.Unawaited && ashlar.Is(err, ashlar.Full) { // only a warning: from now on, all flights wait for this disk
+		if isWarning(p, err) { // from now on, all flights wait for this disk
 			f.c.saidFull.Store(p.Disk, time.Now())
+		}
+		// A host that has just returned to version 6 rejects the flag.
+		if isWarning(p, err) || p.Unawaited && ashlar.Is(err, ashlar.Invalid) {
 			p.Unawaited = false
 			err = f.putOnce(m, p, at(m), handoff)
 		}
@@ -342,6 +345,9 @@ func (f *flight) put(m *topology.Map, p *wire.Piece, at func(*topology.Map) topo
 	}
 }
 
+// isWarning reports whether a disk has only said that it may run out of space.
+func isWarning(p *wire.Piece, err error) bool { return p.Unawaited && ashlar.Is(err, ashlar.Full) }
+
 func (f *flight) putOnce(m *topology.Map, p *wire.Piece, at topology.Seat, handoff bool) (err error) {
 	tell := f.rec.Begin(wire.Step{Kind: wire.StepWrite, Host: at.Host, Disk: at.Disk})
 	p.Disk, p.Epoch = at.Disk, m.Epoch
@@ -356,7 +362,7 @@ func (f *flight) putOnce(m *topology.Map, p *wire.Piece, at topology.Seat, hando
 		}
 		err = f.c.putAt(f.ctx, at, p)
 	}
-	if context.Cause(f.ctx) == errAborted {
+	if context.Cause(f.ctx) == errAborted || isWarning(p, err) {
 		tell.Forget()
 	}
 	tell.End(err)

@@ -66,6 +66,16 @@ func TestVersion6GetsNoUnawaitedPiece(t *testing.T) {
 	})
 }
 
+func TestAHostThatReturnedToVersion6GetsItsPiece(t *testing.T) {
+	withFullDisks(t, "", 6, func(t *testing.T, k *cluster) {
+		k.edit(atLevel7)
+		k.disks[1].set(fault{older: true})
+		if got, _, err := k.put(t, wire.AckAll, ashlar.MiB); err != nil || len(got) != 6 {
+			t.Errorf("pieces are on %v: %v", got, err)
+		}
+	})
+}
+
 // slowFlushes is a device whose flushes take a while.
 type slowFlushes struct {
 	*simdev.Device

@@ -169,6 +169,9 @@ func servePutPiece(ctx context.Context, cfg *BytesConfig, args, _ *codec) (err e
 	var n uint64
 	args.piece(&p)
 	args.uint(&n)
+	if uint64(len(args.b)) > n { // otherwise the next byte is the payload's
+		args.lastFlag(&p.Unawaited)
+	}
 	if p.Data, err = args.payload(callPut, n); err != nil {
 		return err
 	}

@@ -191,6 +191,18 @@ func TestShortCallsShareAPipe(t *testing.T) {
 	}
 }
 
+func TestAPipeTellsTheFlagOfAPutFromItsData(t *testing.T) {
+	h, b, _ := startPiped(t, asHost)
+	for _, data := range [][]byte{nil, {1}, {1, 1, 2}} {
+		piece := aPiece(data)
+		for _, piece.Unawaited = range []bool{true, false} {
+			if err := b.PutPiece(t.Context(), piece); err != nil || h.piece.Unawaited != piece.Unawaited || h.other.Load() != 0 {
+				t.Errorf("%x, unawaited %t: %+v arrived, %v", data, piece.Unawaited, h.piece, err)
+			}
+		}
+	}
+}
+
 func TestWriteRequestTravelsWholeThroughAPipe(t *testing.T) {
 	if n := reflect.TypeFor[WriteRequest]().NumField(); n != 11 { // Expected and Pace are left out; see writeOptions
 		t.Errorf("WriteRequest has %d fields: writeOptions needs a new packet type for more", n)
