@@ -13,7 +13,13 @@ import (
 // OkToStop says whether hosts can be stopped together now.
 func (c *Client) OkToStop(ctx context.Context, hosts []string) (s plan.Stop, err error) {
 	const op = "placement: ok to stop"
-	// It does not wait for an election: a container that stops must learn soon that there is no quorum.
+	reply, err := command(ctx, c, op, member.OkToStop, &wire.OkToStopRequest{Hosts: hosts})
+	return decode[plan.Stop](op, reply.GetStop(), err)
+}
+
+// OkToStopNow does not wait for an election, for a caller that must learn soon that there is no quorum.
+func (c *Client) OkToStopNow(ctx context.Context, hosts []string) (s plan.Stop, err error) {
+	const op = "placement: ok to stop"
 	reply, err := commandAfter(ctx, c, op, mapHedgeAfter, member.OkToStop, &wire.OkToStopRequest{Hosts: hosts})
 	return decode[plan.Stop](op, reply.GetStop(), err)
 }

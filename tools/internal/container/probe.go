@@ -154,7 +154,7 @@ func (c *container) canSpareOthers(ctx context.Context, q *client.Client) error 
 type neededError struct{ error }
 
 func canSpare(ctx context.Context, q *client.Client, host string) error {
-	stop, err := q.OkToStop(ctx, []string{host})
+	stop, err := q.OkToStopNow(ctx, []string{host})
 	if err == nil && !stop.OK {
 		return neededError{fmt.Errorf("%s is needed now: %s", host, strings.Join(stop.Reasons, "; "))}
 	}
