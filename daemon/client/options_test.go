@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"net"
 	"reflect"
 	"testing"
@@ -96,6 +97,22 @@ func TestOptionsReachTheHostAsAnArgument(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// restartedHost knows other runs of the hosts than any caller.
+type restartedHost struct{ wire.Shards }
+
+func (restartedHost) Commit(ctx context.Context, _ ashlar.ShardID, _ *meta.Txn) error {
+	return &wire.Restarted{Boots: meta.OptionsOf(ctx).Boots + 1}
+}
+
+func TestBootsTravelBothWays(t *testing.T) {
+	shards := overGRPC(t, restartedHost{})
+	m := NewMeta(metaMap, func(ashlar.HostID) (wire.Shards, error) { return shards, nil })
+	err := meta.Bind(m, meta.Options{Boots: 7}).Commit(t.Context(), 0, putOne())
+	if got, ok := errors.AsType[*wire.Restarted](err); !ok || got.Boots != 8 {
+		t.Errorf("got %#v", err)
 	}
 }
 

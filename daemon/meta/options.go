@@ -21,6 +21,9 @@ type Options struct {
 	// topology.Map.Generation. Versions, indexes and request ids mean nothing across generations.
 	// So GetAt and ScanAt also show no state from an earlier one.
 	Generation *uint64
+	// Boots, if not zero, makes a commit fail with a *wire.Restarted on a host that knows other runs of the
+	// hosts than those of this digest (wire.Boots). Version 6 ignores it.
+	Boots uint64
 	// Import names the restore or recovery whose rows the calls bring. It is zero for ordinary calls.
 	Import ashlar.ID
 	// Unjournaled lets reads show committed rows that the journal lacks. It is for callers that neither
@@ -33,10 +36,10 @@ type Options struct {
 
 // IsZero reports whether o asks for nothing.
 func (o Options) IsZero() bool {
-	return o.Guard.Key == nil && !o.Removal && !o.Journaled && o.Generation == nil && o.Import.IsZero() && !o.Unjournaled && !o.AnyReplica
+	return o.Guard.Key == nil && !o.Removal && !o.Journaled && o.Generation == nil && o.Boots == 0 && o.Import.IsZero() && !o.Unjournaled && !o.AnyReplica
 }
 
-// With returns o with everything that more asks for. Where both have a guard, a generation or an import,
+// With returns o with everything that more asks for. Where both have a guard, a generation, boots or an import,
 // that of more counts. It never turns an option off.
 func (o Options) With(more Options) Options {
 	if more.Guard.Key != nil {
@@ -44,6 +47,9 @@ func (o Options) With(more Options) Options {
 	}
 	if more.Generation != nil {
 		o.Generation = more.Generation
+	}
+	if more.Boots != 0 {
+		o.Boots = more.Boots
 	}
 	if !more.Import.IsZero() {
 		o.Import = more.Import

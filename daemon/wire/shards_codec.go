@@ -24,6 +24,7 @@ func failureOf(err error) *shardspb.Failure {
 		cond   *meta.ConditionError
 		leader *NotLeader
 		none   *NoReplica
+		boots  *Restarted
 		e      *ashlar.Error
 	)
 	switch {
@@ -36,6 +37,8 @@ func failureOf(err error) *shardspb.Failure {
 		f.NotLeader = &shardspb.Failure_NotLeader{Hint: uint32(leader.Hint), Unproposed: leader.Unproposed}
 	case errors.As(err, &none):
 		f.NotLeader = &shardspb.Failure_NotLeader{NoReplica: true}
+	case errors.As(err, &boots):
+		f.Boots = &boots.Boots
 	case errors.As(err, &e):
 		f.Op, f.Subject, f.Message = e.Op, e.Subject, ""
 		if e.Err != nil {
@@ -57,6 +60,8 @@ func errorOf(f *shardspb.Failure, shard ashlar.ShardID) error {
 			e.Row = &row
 		}
 		return e
+	case f.Boots != nil:
+		return &Restarted{Boots: *f.Boots}
 	case f.NotLeader.GetNoReplica():
 		return &NoReplica{Shard: shard}
 	case f.NotLeader != nil:

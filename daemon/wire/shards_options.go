@@ -49,14 +49,14 @@ func optionsToPB(o meta.Options) *shardspb.Demands {
 	if o.IsZero() {
 		return nil
 	}
-	return &shardspb.Demands{Guard: o.Guard.Key, GuardExists: o.Guard.Exists, Journaled: o.Journaled, Removal: o.Removal, Generation: o.Generation, AnyReplica: o.AnyReplica}
+	return &shardspb.Demands{Guard: o.Guard.Key, GuardExists: o.Guard.Exists, Journaled: o.Journaled, Removal: o.Removal, Generation: o.Generation, AnyReplica: o.AnyReplica, Boots: o.Boots}
 }
 
 func optionsFromPB(d *shardspb.Demands) meta.Options {
 	if d == nil {
 		return meta.Options{}
 	}
-	o := meta.Options{Removal: d.Removal, Journaled: d.Journaled, Generation: d.Generation, AnyReplica: d.AnyReplica}
+	o := meta.Options{Removal: d.Removal, Journaled: d.Journaled, Generation: d.Generation, AnyReplica: d.AnyReplica, Boots: d.Boots}
 	if len(d.Guard) > 0 {
 		o.Guard = meta.Guard{Key: d.Guard, Exists: d.GuardExists}
 	}

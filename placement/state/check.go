@@ -22,7 +22,8 @@ import (
 // removed. So a second check follows a restore, when no such commit can be in flight any more. The
 // health status does not wait for it: most restarts of a single server count as a possible restore.
 // But if enough disks are known to have gone back to lose a stripe, the status waits for a check that
-// begins when no gateway can acknowledge such a row any more.
+// begins when no gateway can acknowledge such a row any more. A restore that looks like a restart needs
+// no such wait: a shard whose leader knows of the restart rejects the row (see daemon/wire.Boots).
 //
 // Until both have ended, and while a check finds unreadable stripes, the map has CheckDue. The hosts
 // then free replaced data only if all versions of its key are readable (health.KeepsReplaced).

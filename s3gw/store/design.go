@@ -52,3 +52,6 @@ package store
 // sees a new epoch. That is one without a current quorum, or without Options.Disturbances. The test precedes each
 // attempt to commit, and the acknowledgement. A gateway misses a sign for 5 seconds at most, and an attempt lasts
 // 5 seconds at most, so the second data check after a restore sees every row that slipped through.
+//
+// A fast restore can end within those 5 seconds. So the shard checks too: each commit names the runs of the hosts
+// that the gateway knows (wire.Boots). If the shard's leader knows others, the gateway confirms, and commits again.

@@ -356,6 +356,11 @@ func (h calls) Commit(ctx context.Context, opts meta.Options, shard ashlar.Shard
 	if err == nil && r.starting.Load() {
 		err = ashlar.E(op, r.String(), ashlar.Unavailable, errStarting)
 	}
+	if err == nil && opts.Boots != 0 {
+		if boots := wire.BootsAt(h.newest.Load(), h.cfg.Host, h.cfg.Boot); boots != opts.Boots {
+			err = &wire.Restarted{Boots: boots}
+		}
+	}
 	if err == nil {
 		if err = h.admit(opts, r, txn); err != nil && h.answered(ctx, opts, r, txn.ID) {
 			err = nil // it writes nothing again, and gets the remembered answer

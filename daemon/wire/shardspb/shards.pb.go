@@ -94,6 +94,7 @@ type Failure struct {
 	Message       string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
 	Condition     *Failure_Condition     `protobuf:"bytes,5,opt,name=condition,proto3" json:"condition,omitempty"`                  // meta.ConditionError
 	NotLeader     *Failure_NotLeader     `protobuf:"bytes,6,opt,name=not_leader,json=notLeader,proto3" json:"not_leader,omitempty"` // wire.NotLeader, wire.NoReplica
+	Boots         *uint64                `protobuf:"fixed64,7,opt,name=boots,proto3,oneof" json:"boots,omitempty"`                  // wire.Restarted
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -168,6 +169,13 @@ func (x *Failure) GetNotLeader() *Failure_NotLeader {
 		return x.NotLeader
 	}
 	return nil
+}
+
+func (x *Failure) GetBoots() uint64 {
+	if x != nil && x.Boots != nil {
+		return *x.Boots
+	}
+	return 0
 }
 
 type GetRequest struct {
@@ -247,6 +255,7 @@ type Demands struct {
 	Removal       bool                   `protobuf:"varint,8,opt,name=removal,proto3" json:"removal,omitempty"`
 	Generation    *uint64                `protobuf:"varint,4,opt,name=generation,proto3,oneof" json:"generation,omitempty"`
 	AnyReplica    bool                   `protobuf:"varint,9,opt,name=any_replica,json=anyReplica,proto3" json:"any_replica,omitempty"` // meta.Options.AnyReplica
+	Boots         uint64                 `protobuf:"fixed64,10,opt,name=boots,proto3" json:"boots,omitempty"`                           // meta.Options.Boots
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -321,6 +330,13 @@ func (x *Demands) GetAnyReplica() bool {
 		return x.AnyReplica
 	}
 	return false
+}
+
+func (x *Demands) GetBoots() uint64 {
+	if x != nil {
+		return x.Boots
+	}
+	return 0
 }
 
 // At is meta.At; absent, the leader is asked.
@@ -1841,7 +1857,7 @@ const file_shards_proto_rawDesc = "" +
 	"\x03Row\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\x04R\aversion\"\xa0\x03\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\"\xc5\x03\n" +
 	"\aFailure\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x0e\n" +
 	"\x02op\x18\x02 \x01(\tR\x02op\x12\x18\n" +
@@ -1849,7 +1865,8 @@ const file_shards_proto_rawDesc = "" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12E\n" +
 	"\tcondition\x18\x05 \x01(\v2'.ashlar.daemon.shards.Failure.ConditionR\tcondition\x12F\n" +
 	"\n" +
-	"not_leader\x18\x06 \x01(\v2'.ashlar.daemon.shards.Failure.NotLeaderR\tnotLeader\x1aN\n" +
+	"not_leader\x18\x06 \x01(\v2'.ashlar.daemon.shards.Failure.NotLeaderR\tnotLeader\x12\x19\n" +
+	"\x05boots\x18\a \x01(\x06H\x00R\x05boots\x88\x01\x01\x1aN\n" +
 	"\tCondition\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\rR\x05index\x12+\n" +
 	"\x03row\x18\x02 \x01(\v2\x19.ashlar.daemon.shards.RowR\x03row\x1a^\n" +
@@ -1859,13 +1876,14 @@ const file_shards_proto_rawDesc = "" +
 	"no_replica\x18\x02 \x01(\bR\tnoReplica\x12\x1e\n" +
 	"\n" +
 	"unproposed\x18\x03 \x01(\bR\n" +
-	"unproposed\"\x97\x01\n" +
+	"unproposedB\b\n" +
+	"\x06_boots\"\x97\x01\n" +
 	"\n" +
 	"GetRequest\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\fR\x03key\x12(\n" +
 	"\x02at\x18\x03 \x01(\v2\x18.ashlar.daemon.shards.AtR\x02at\x127\n" +
-	"\ademands\x18\x04 \x01(\v2\x1d.ashlar.daemon.shards.DemandsR\ademands\"\xcf\x01\n" +
+	"\ademands\x18\x04 \x01(\v2\x1d.ashlar.daemon.shards.DemandsR\ademands\"\xe5\x01\n" +
 	"\aDemands\x12\x14\n" +
 	"\x05guard\x18\x01 \x01(\fR\x05guard\x12!\n" +
 	"\fguard_exists\x18\x02 \x01(\bR\vguardExists\x12\x1c\n" +
@@ -1875,7 +1893,9 @@ const file_shards_proto_rawDesc = "" +
 	"generation\x18\x04 \x01(\x04H\x00R\n" +
 	"generation\x88\x01\x01\x12\x1f\n" +
 	"\vany_replica\x18\t \x01(\bR\n" +
-	"anyReplicaB\r\n" +
+	"anyReplica\x12\x14\n" +
+	"\x05boots\x18\n" +
+	" \x01(\x06R\x05bootsB\r\n" +
 	"\v_generation\"U\n" +
 	"\x02At\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1c\n" +
@@ -2085,6 +2105,7 @@ func file_shards_proto_init() {
 	if File_shards_proto != nil {
 		return
 	}
+	file_shards_proto_msgTypes[1].OneofWrappers = []any{}
 	file_shards_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -9,6 +9,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/daemon/wire"
 	"ashlar/s3gw/store/row"
 )
 
@@ -62,15 +63,23 @@ func (db *DB) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) e
 	if fence := meta.BoundTo(db.bound(meta.Guard{})).Generation; fence != nil && *fence < GenerationOf(began) {
 		return ashlar.E("store: commit", "", ashlar.Unavailable, errRecovered)
 	}
+	var boots uint64
+	if len(db.options.Confirm) > 0 {
+		boots = wire.Boots(began) // of a map from before the confirmation
+	}
+	var restarted *wire.Restarted
 	for n := 0; ; n++ {
 		for _, confirm := range db.options.Confirm {
-			if err := confirm(ctx); err != nil && unknown {
+			if err := confirm(ctx, restarted != nil); err != nil && unknown {
 				return &UnknownError{err}
 			} else if err != nil {
 				return err
 			}
 		}
-		err := db.tryCommit(ctx, shard, txn)
+		err := db.tryCommit(ctx, shard, txn, boots)
+		if restarted, _ = errors.AsType[*wire.Restarted](err); restarted != nil {
+			boots, err = restarted.Boots, ashlar.E("store: commit", "", ashlar.Busy, errors.New(restarted.Error()))
+		}
 		if session := SessionOf(ctx); err == nil && session != nil {
 			session.Note(shard, txn.Seen)
 		}
@@ -119,10 +128,10 @@ func (db *DB) mayHaveWritten(ctx context.Context, shard ashlar.ShardID, txn *met
 	return false
 }
 
-func (db *DB) tryCommit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+func (db *DB) tryCommit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn, boots uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, commitAttemptTimeout)
 	defer cancel()
-	return db.options.Audit.Commit(ctx, db.bound(meta.Guard{}), shard, txn)
+	return db.options.Audit.Commit(ctx, meta.Bind(db.Meta, db.metaOptions(meta.Guard{}).With(meta.Options{Boots: boots})), shard, txn)
 }
 
 // ConditionAt returns the index of the condition that did not hold and the row

@@ -15,7 +15,8 @@ type Options struct {
 	// Removal, Journaled and Generation are those of [meta.Options].
 	Removal, Journaled bool
 	Generation         *uint64
-	// Confirm runs before each attempt to commit. The first error ends the commit.
+	// Confirm runs before each attempt to commit. The first error ends the commit. The shard rejects an
+	// attempt if a host has restarted since.
 	Confirm []Confirmation
 	// Audit is the change whose record is committed with the transaction that makes it take effect.
 	Audit *audit.Change
@@ -23,8 +24,9 @@ type Options struct {
 	Origin *Origin
 }
 
-// A Confirmation fails if the stripes that a transaction refers to may be gone.
-type Confirmation func(context.Context) error
+// A Confirmation fails if the stripes that a transaction refers to may be gone. With restarted, the shard has
+// reported a restart of a host, so it must read them.
+type Confirmation func(ctx context.Context, restarted bool) error
 
 // With returns a view of db whose calls have these options too. Those that are set in more replace
 // those that db has. No option is turned off.

@@ -66,9 +66,9 @@ func (s *Service) CommitConfirmed(ctx context.Context, b *catalog.Bucket, key st
 	}
 	var confirmed atomic.Pointer[moment]
 	confirmed.Store(&began)
-	confirm := func(ctx context.Context) error {
+	confirm := func(ctx context.Context, restarted bool) error {
 		now := s.Now()
-		if confirmed.Load().rulesOutRestore(now) {
+		if !restarted && confirmed.Load().rulesOutRestore(now) {
 			return nil
 		}
 		if err := s.probe(ctx, b.ID, key, extents); err != nil {
@@ -79,13 +79,13 @@ func (s *Service) CommitConfirmed(ctx context.Context, b *catalog.Bucket, key st
 		confirmed.Store(&now)
 		return nil
 	}
-	if err := confirm(ctx); err != nil { // here it does not count against the commit's deadline
+	if err := confirm(ctx, false); err != nil { // here it does not count against the commit's deadline
 		return err
 	}
 	if err := commit(metadb.Options{Confirm: []metadb.Confirmation{confirm}}); err != nil {
 		return err
 	}
-	if err := confirm(ctx); err != nil { // the last attempt itself may have spanned a restore
+	if err := confirm(ctx, false); err != nil { // the last attempt itself may have spanned a restore
 		return &metadb.UnknownError{Err: err}
 	}
 	return nil
