@@ -47,6 +47,7 @@ type site struct {
 type testGateway struct {
 	*Live
 	name, path, secret string
+	written            time.Time // when the file of the secret was
 	offDisks           bool
 	vault              *Ring
 	stop               func()
@@ -55,7 +56,7 @@ type testGateway struct {
 func newSite(t *testing.T, text string, gateways int) *site {
 	s := &site{t: t, rows: metatest.NewModel(), m: &topology.Map{Level: topology.Level7, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1)}}
 	for i := range gateways {
-		g := &testGateway{name: fmt.Sprint("g", i), path: filepath.Join(t.TempDir(), "keyring"), secret: "first secret"}
+		g := &testGateway{name: fmt.Sprint("g", i), path: filepath.Join(t.TempDir(), "keyring"), secret: "first secret", written: time.Now()}
 		g.write(t, text)
 		s.gateways = append(s.gateways, g)
 	}
@@ -122,7 +123,7 @@ func (s *site) start(g *testGateway) {
 		l.Vault, l.Self.Vault = g.vault, true
 	}
 	ctx, cancel := context.WithCancel(s.t.Context())
-	l.SetSecret(ctx, Secret{Value: g.secret, RootAccessKey: "ADMIN"})
+	l.SetSecret(ctx, Secret{Value: g.secret, RootAccessKey: "ADMIN", Written: g.written})
 	run, ended := l.Join(Cluster{Meta: s.rows, Maps: s.maps, Status: s.status, SetDiskKeys: s.setKeys}), make(chan struct{})
 	s.edit(func(*topology.Map) { g.Live, g.stop = l, func() { cancel(); <-ended } })
 	go func() { run(ctx); close(ended) }()
@@ -133,10 +134,12 @@ func (s *site) kill(g *testGateway) {
 	s.edit(func(*topology.Map) { g.stop = nil })
 }
 
-func (s *site) setSecret(g *testGateway, secret string) {
-	g.secret = secret
+func (s *site) setSecret(g *testGateway, secret string) { s.putSecretFile(g, secret, time.Now()) }
+
+func (s *site) putSecretFile(g *testGateway, secret string, written time.Time) {
+	g.secret, g.written = secret, written
 	if g.stop != nil {
-		g.SetSecret(s.t.Context(), Secret{Value: secret, RootAccessKey: "ADMIN"})
+		g.SetSecret(s.t.Context(), Secret{Value: secret, RootAccessKey: "ADMIN", Written: written})
 	}
 }
 
@@ -349,6 +352,36 @@ func TestAMistypedSecretIsUndoneWithoutACommand(t *testing.T) {
 	}
 }
 
+func TestASecretThatIsRestoredSoonAfterItsRotationSealsNothing(t *testing.T) {
+	for _, how := range []string{"reload", "restart", "restart without a time"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSite(t, line(KindS3, "first"), 1)
+			g := s.gateways[0]
+			written := g.written
+			s.start(g)
+			s.wantSecret("first secret")
+			s.setSecret(g, "second secret")
+			s.wantSecret("second secret")
+			if how != "reload" {
+				s.kill(g)
+			}
+			if how == "restart without a time" {
+				written = time.Time{}
+			}
+			s.putSecretFile(g, "first secret", written)
+			if g.stop == nil {
+				s.start(g)
+			}
+			time.Sleep(time.Minute)
+			if problem := g.Report().DiskKeysProblem; namesKey(t, s.sealed(), nil, "first secret", nil) != nil || !IsReplacedSecret(problem) {
+				t.Errorf("%s: the replaced secret opens the disks, or is not reported: %q", how, problem)
+			}
+			s.setSecret(g, "second secret")
+			s.wantSecret("second secret")
+		})
+	}
+}
+
 func TestARollingChangeOfTheSecretNeedsNoCommand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, line(KindS3, "first"), 2)
@@ -363,7 +396,10 @@ func TestARollingChangeOfTheSecretNeedsNoCommand(t *testing.T) {
 			t.Fatalf("while both run: version %d after %d; %+v", s.maps().Keys.Version, versions, late.Report())
 		}
 		s.kill(early)
-		s.wantSecret("first secret")
+		time.Sleep(time.Minute)
+		if s.recovered("second secret") == "" {
+			t.Fatal("the late gateway has undone the change")
+		}
 		s.start(early)
 		time.Sleep(2 * undoWithin)
 		s.setSecret(late, "second secret")
@@ -373,7 +409,7 @@ func TestARollingChangeOfTheSecretNeedsNoCommand(t *testing.T) {
 
 func TestAReturnToleratesOnlyASmallClockError(t *testing.T) {
 	now := time.Now()
-	h := secretHistory{}.with(1, now).with(2, now)
+	h := secretHistory{}.with(1, now, now).with(2, now, now)
 	for offset, want := range map[time.Duration]bool{-2 * undoWithin: false, -time.Minute: true, undoWithin - time.Minute: true, undoWithin: false} {
 		if got := h.mayReturn(1, now.Add(offset)); got != want {
 			t.Errorf("%v after the change: %t", offset, got)

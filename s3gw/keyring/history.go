@@ -2,7 +2,8 @@ package keyring
 
 // A secret's file can go back in time alone, and a gateway cannot tell an old secret from a new one. So the
 // data disks remember the secrets that have sealed them, and only an operator returns to one of those.
-// But a mistyped secret seals them too, so a recent change can be undone.
+// But a mistyped secret seals them too, so a recent change can be undone, by writing the earlier secret again.
+// A file that was restored, or that a rolling change has not reached yet, was written before that change.
 
 import (
 	"errors"
@@ -44,6 +45,11 @@ func (h secretHistory) hasReplaced(digest uint64) bool {
 	return i >= 0 && i < len(h.Digests)-1
 }
 
+// isCorrection reports whether a secret that was written at a time undoes its recent replacement.
+func (h secretHistory) isCorrection(digest uint64, written, now time.Time) bool {
+	return h.mayReturn(digest, now) && written.After(h.Replaced[digest])
+}
+
 // mayReturn reports whether a secret was replaced recently. A time far in the future, from a wrong clock, is not recent.
 func (h secretHistory) mayReturn(digest uint64, now time.Time) bool {
 	at, ok := h.Replaced[digest]
@@ -51,17 +57,17 @@ func (h secretHistory) mayReturn(digest uint64, now time.Time) bool {
 }
 
 // with returns the history of the next version.
-func (h secretHistory) with(digest uint64, now time.Time) secretHistory {
+func (h secretHistory) with(digest uint64, written, now time.Time) secretHistory {
 	all := slices.Clone(h.Digests)
 	replaced := map[uint64]time.Time{}
 	switch {
 	case !h.hasReplaced(digest):
 		maps.Copy(replaced, h.Replaced)
 		if len(all) > 0 {
-			replaced[all[len(all)-1]] = now.UTC().Truncate(time.Second)
+			replaced[all[len(all)-1]] = now.UTC()
 		}
-	case h.mayReturn(digest, now):
-		// The later secrets count as new again: this may be only a gateway that a rolling change has not reached yet.
+	case h.isCorrection(digest, written, now):
+		// The later secrets count as new again: the operator may repeat the change.
 		all = all[:slices.Index(all, digest)]
 		maps.Copy(replaced, h.Replaced)
 	} // otherwise an operator has chosen the secret, which no gateway undoes
@@ -85,8 +91,8 @@ func (k *diskKeeper) nextHistory(version uint64, s *Sealed, secret Secret) (secr
 		return history, err
 	}
 	digest, now, roster := k.stretched.digest(), time.Now(), k.view.Load().roster
-	if history.hasReplaced(digest) && !history.mayReturn(digest, now) && (roster == nil || roster.Overwrite != version) {
+	if history.hasReplaced(digest) && !history.isCorrection(digest, secret.Written, now) && (roster == nil || roster.Overwrite != version) {
 		return history, errReplacedSecret
 	}
-	return history.with(digest, now), nil
+	return history.with(digest, secret.Written, now), nil
 }

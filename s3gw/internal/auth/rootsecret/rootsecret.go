@@ -23,6 +23,7 @@ import (
 	"ashlar/placement/health"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/keyring"
+	"ashlar/s3gw/textfile"
 )
 
 const (
@@ -41,6 +42,8 @@ type Config struct {
 	ReadRoot func() (iam.KeyConfig, error)
 	// ReadRecovery, if set, returns the secret that seals the keys on the data disks instead of the root secret.
 	ReadRecovery func() (string, error)
+	// SealingFile names the file of the secret that seals them, if it has one.
+	SealingFile string
 	// HTTPS has a GetCertificate, or is nil.
 	HTTPS *tls.Config
 	Log   *slog.Logger
@@ -52,8 +55,13 @@ type Watcher struct {
 	report atomic.Pointer[health.GatewayReport]
 	// Only Run uses the rest.
 	digest, problem string
-	changing        [2]string // the secrets that the last read found
+	changing        secrets // what the last read found
 	sealing         keyring.Secret
+}
+
+type secrets struct {
+	root    string
+	sealing keyring.Secret
 }
 
 // New returns a Watcher whose report is complete.
@@ -63,7 +71,7 @@ func New(ctx context.Context, cfg Config) (*Watcher, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.sealing, w.changing = sealing, [2]string{cfg.Root.SecretKey, sealing.Value}
+	w.sealing, w.changing = sealing, secrets{cfg.Root.SecretKey, sealing}
 	cfg.Keyring.SetSecret(ctx, sealing)
 	w.publish()
 	return w, nil
@@ -71,11 +79,12 @@ func New(ctx context.Context, cfg Config) (*Watcher, error) {
 
 // readSealing returns the secret that seals the keys on the data disks.
 func (w *Watcher) readSealing(root iam.KeyConfig) (keyring.Secret, error) {
+	written := textfile.Written(w.cfg.SealingFile)
 	if w.cfg.ReadRecovery == nil {
-		return keyring.Secret{Value: root.SecretKey, RootAccessKey: root.AccessKey}, nil
+		return keyring.Secret{Value: root.SecretKey, RootAccessKey: root.AccessKey, Written: written}, nil
 	}
 	secret, err := w.cfg.ReadRecovery()
-	return keyring.Secret{Value: secret}, err
+	return keyring.Secret{Value: secret, Written: written}, err
 }
 
 func digest(root iam.KeyConfig) string {
@@ -109,7 +118,7 @@ func (w *Watcher) Run(ctx context.Context, reload <-chan os.Signal) {
 func (w *Watcher) readRoot(ctx context.Context, hurry bool) {
 	root, err := w.cfg.ReadRoot()
 	sealing, sealingErr := w.readSealing(root)
-	read := [2]string{root.SecretKey, sealing.Value}
+	read := secrets{root.SecretKey, sealing}
 	steady := read == w.changing
 	w.changing = read
 	if !steady && !hurry {
