@@ -151,14 +151,14 @@ func decisive(key []byte) bool {
 // MayRevoke reports whether the request can be one that revokes access or deletes, by what is known before it is read.
 func (r *Record) MayRevoke() bool {
 	return r.revokes() || strings.HasPrefix(r.Action, "s3:Delete") ||
-		slices.Contains([]string{"s3:PutPublicAccessBlock", "admin:SetUserStatus", "admin:SetGroupStatus", "admin:UpdateServiceAccount"}, r.Action)
+		slices.Contains([]string{"admin:SetUserStatus", "admin:SetGroupStatus", "admin:UpdateServiceAccount"}, r.Action)
 }
 
 // revokes reports whether the change revokes access, which a full store must allow.
 func (r *Record) revokes() bool {
 	service, name, _ := strings.Cut(r.Action, ":")
 	if service == "s3" {
-		return name == "DeleteBucketPolicy"
+		return name == "DeleteBucketPolicy" || name == "PutPublicAccessBlock"
 	}
 	return name == "UpdateAccessKey" && r.Details["Status"] == "Inactive" ||
 		slices.ContainsFunc([]string{"Delete", "Detach", "Remove", "Revoke"}, func(verb string) bool { return strings.HasPrefix(name, verb) })

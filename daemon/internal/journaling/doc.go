@@ -75,7 +75,8 @@
 // witness stripe (witness.go) and writes a bypass marker (bypass.go). Each tells a recovery that acknowledged
 // changes may be missing. The deletion alone would not do, because an offline disk keeps its copy of the
 // witness. The marker goes to whichever disks are online, as changes do, and uses the space of tombstones.
-// So do the changed rows of identities and the revoked certificates (revocations.go), which a recovery applies.
+// So do the changed rows that decide access, and the revoked certificates (revocations.go), which a recovery applies.
+// With any number of replicas, a change of such a row waits for that record, and is rejected if it does not fit.
 //
 // The trash then frees the deletions that the journal has. If that makes no space within two minutes,
 // it frees the others too. A recovery would list those objects again, as unreadable.

@@ -50,16 +50,25 @@ func (s *session) loadRevocations(ctx context.Context) {
 	}
 }
 
-// saveAccess writes the rows that decide access, if the journal lacks any. Responses wait only for one attempt:
-// a revocation must work even if no disk accepts a record.
+// saveAccess writes the rows that decide access, if the journal lacks any. Their transactions get no response before.
 func (s *session) saveAccess(ctx context.Context) {
 	v, changed := &s.revocations, s.l.AccessChanged()
-	defer s.l.SetAccessSaved(changed)
-	if changed <= max(v.saved, s.head.Index) || changed == v.tried && !v.accessRetry.begin(s.w.cfg.Maps().Epoch) {
+	header := journal.RecordAt(s.names.keyOf(s.w.cfg.Maps()))
+	if changed <= s.head.Index {
+		s.l.SetAccessSpace(header, s.layout.changeBytes)
+	}
+	if changed <= max(v.saved, s.head.Index) {
+		s.l.SetAccessSaved(changed)
+		return
+	}
+	if changed == v.tried && !v.accessRetry.begin(s.w.cfg.Maps().Epoch) {
 		return
 	}
 	v.tried = changed
 	rows, index, err := s.accessRows()
+	if err == nil {
+		s.l.SetAccessSpace(header+len(rows), s.layout.changeBytes)
+	}
 	if err == nil && len(rows) > 0 {
 		err = s.writeRevocations(ctx, journal.RevokedAccess, index, rows)
 	}
@@ -68,6 +77,7 @@ func (s *session) saveAccess(ctx context.Context) {
 		return
 	}
 	v.saved, v.accessRetry = index, bypassRetry{}
+	s.l.SetAccessSaved(index)
 }
 
 // accessRows returns the rows that decide access and have changed since the journal's end, as they are at an index.

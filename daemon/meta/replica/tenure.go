@@ -34,6 +34,7 @@ var (
 	journaledKey = []byte{journal.RowKind, 'i'}
 
 	errJournalFull     = errors.New("the disks have no space for the metadata journal: delete objects or add disks")
+	errReserveFull     = errors.New("the disks are full, and their reserve for changes of access is used up: delete objects or add disks")
 	errJournalReadOnly = errors.New("no disk accepts writes for the metadata journal: see ashlar status")
 	errNotJournaled    = errors.New("the metadata journal on the data disks is behind: see ashlar status")
 )
@@ -99,9 +100,22 @@ func writesCovered(txn *meta.Txn) bool {
 		slices.ContainsFunc(txn.Adds, func(a meta.Add) bool { return journal.Covers(a.Key) })
 }
 
-func writesAccess(txn *meta.Txn) bool {
-	return slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return journal.DecidesAccess(p.Key) }) ||
-		slices.ContainsFunc(txn.Deletes, journal.DecidesAccess)
+func writesAccess(txn *meta.Txn) bool { return accessBytes(txn) > 0 }
+
+// accessBytes bounds what a transaction adds to the record of the rows of journal.DecidesAccess.
+func accessBytes(txn *meta.Txn) (n int) {
+	const lengths = 2 * binary.MaxVarintLen32
+	for _, p := range txn.Puts {
+		if journal.DecidesAccess(p.Key) {
+			n += lengths + len(p.Key) + len(p.Value)
+		}
+	}
+	for _, key := range txn.Deletes {
+		if journal.DecidesAccess(key) {
+			n += lengths + len(key)
+		}
+	}
+	return n
 }
 
 // JournalMode says whether responses wait for the journal.
@@ -113,7 +127,8 @@ const (
 	// JournalOff: the shard has no journal yet, and nothing waits.
 	JournalOff
 	// JournalFull: reads and removals do not wait, for only they make space. Other transactions
-	// that would wait are rejected. A removal that revokes access waits for Tenure.SetAccessSaved.
+	// that would wait are rejected. With any number of replicas, a change of access waits for
+	// Tenure.SetAccessSaved, and is rejected if it exceeds Tenure.SetAccessSpace.
 	JournalFull
 	// JournalReadOnly: no disk accepts writes. Reads do not wait, and transactions that would are rejected.
 	JournalReadOnly
@@ -139,6 +154,7 @@ type Tenure struct {
 	changes, waiters chan struct{} // of capacity 1
 	durable          atomic.Uint64
 	accessSaved      atomic.Uint64
+	accessSpace      atomic.Pointer[accessSpace]
 	mode             atomic.Uint32
 
 	mu       sync.Mutex
@@ -209,12 +225,33 @@ func (t *Tenure) AccessChanged() uint64 {
 	return t.r.machine.journal.access.Load()
 }
 
-// SetAccessSaved says that changes of those rows up to an index need not wait for a journal that is full.
+// SetAccessSaved says that changes of those rows up to an index are on the disks, although the journal is full.
 func (t *Tenure) SetAccessSaved(index uint64) {
 	if index > t.accessSaved.Load() {
 		t.accessSaved.Store(index)
 		t.announce()
 	}
+}
+
+// accessSpace is how many bytes the record of those rows has, and may have.
+type accessSpace struct{ used, limit int }
+
+// SetAccessSpace says how many bytes of the reserve for those rows are used, and how many it has.
+func (t *Tenure) SetAccessSpace(used, limit int) { t.accessSpace.Store(&accessSpace{used, limit}) }
+
+// usesReserve reports whether only the reserve of the full disks can make a transaction durable. t may be nil.
+func (t *Tenure) usesReserve(opts meta.Options, txn *meta.Txn) bool {
+	return t != nil && t.Mode() == JournalFull && t.r.shard == 0 && opts.Import.IsZero() && writesAccess(txn)
+}
+
+// fitsReserve reports whether the reserve has space for a transaction. Its second half is for removals.
+func (t *Tenure) fitsReserve(opts meta.Options, txn *meta.Txn) bool {
+	space := t.accessSpace.Load()
+	if space == nil { // the session is about to tell
+		return true
+	}
+	used := space.used + accessBytes(txn)
+	return used <= space.limit/2 || used <= space.limit && removes(opts, txn)
 }
 
 // SetMode says whether responses wait from now on.
@@ -315,6 +352,9 @@ func (h *Host) admit(opts meta.Options, r *replica, txn *meta.Txn) error {
 	if t != nil && t.Mode() == JournalReadOnly && h.synchronous(opts, r) && writesCovered(txn) {
 		return ashlar.E("meta: commit", r.String(), ashlar.Unavailable, errJournalReadOnly)
 	}
+	if t.usesReserve(opts, txn) && !t.fitsReserve(opts, txn) {
+		return ashlar.E("meta: commit", r.String(), ashlar.Full, errReserveFull)
+	}
 	if removes(opts, txn) {
 		return nil
 	}
@@ -345,7 +385,8 @@ func (h *Host) journaled(ctx context.Context, opts meta.Options, r *replica, ind
 // committed returns the outcome of a transaction, after waiting for the journal if the call must. A failed
 // condition waits too, because it shows a row.
 func (h *Host) committed(ctx context.Context, opts meta.Options, r *replica, t *Tenure, txn *meta.Txn, outcome error) error {
-	if !h.synchronous(opts, r) && !t.beginsJournal(opts) || !writesCovered(txn) {
+	synchronous := h.synchronous(opts, r) || t.beginsJournal(opts)
+	if !synchronous && !t.usesReserve(opts, txn) || !writesCovered(txn) {
 		return outcome
 	}
 	if _, rejected := errors.AsType[*meta.ConditionError](outcome); outcome != nil && !rejected {
@@ -359,7 +400,8 @@ func (h *Host) committed(ctx context.Context, opts meta.Options, r *replica, t *
 		access = t.AccessChanged()
 	}
 	exempt := func(mode JournalMode) bool {
-		return mode == JournalOff && !opts.Journaled || mode == JournalFull && removes(opts, txn) && t.accessSaved.Load() >= access
+		return mode == JournalOff && !opts.Journaled ||
+			mode == JournalFull && (!synchronous || removes(opts, txn)) && t.accessSaved.Load() >= access
 	}
 	if err := t.await(ctx, t.Changed(), exempt); err != nil {
 		return err

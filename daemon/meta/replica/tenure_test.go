@@ -116,6 +116,26 @@ func TestWhichCallsWaitForTheJournal(t *testing.T) {
 	}
 }
 
+func TestAChangeOfAccessWaitsForTheReserveOfFullDisks(t *testing.T) {
+	single, three := newStepped(t, 1, 1).withJournal().begin(), newStepped(t, 3, 3).withJournal().begin()
+	for _, h := range []*steppedHost{single, three} {
+		commit := func(removal bool, key string) error {
+			return h.call(func(ctx context.Context) error {
+				return meta.Bind(h.Host, meta.Options{Removal: removal}).Commit(ctx, 0, simplePut(key, "v"))
+			})
+		}
+		h.tenure.SetMode(JournalFull)
+		h.tenure.SetAccessSpace(600, 1000)
+		if removal, addition := commit(true, "ik"), commit(false, "ik"); removal != errWaits || !errors.Is(addition, errReserveFull) {
+			t.Errorf("in the second half of the reserve, a removal returns %v and an addition %v", removal, addition)
+		}
+		h.tenure.SetAccessSpace(1000, 1000)
+		if access, object := commit(true, "Bk"), commit(true, "o"); !errors.Is(access, errReserveFull) || object != nil {
+			t.Errorf("without a reserve, removing access returns %v and removing an object %v", access, object)
+		}
+	}
+}
+
 func TestAShardWaitsWhileOneOfItsListsHasFewVoters(t *testing.T) {
 	h := &Host{cfg: Config{Journal: func(*Tenure) {}}}
 	h.newest.Store(&topology.Map{})

@@ -28,6 +28,7 @@
 //
 //	kind  key                                     value     where
 //	'b'   'b' name                                Bucket    shard 0
+//	'B'   'B' bucket(16)                          Bucket    shard 0; see AccessOf
 //	'm'   H                                       Marker    open marker
 //	'n'   H                                       Marker    closed marker
 //	'c'   H counter(1)                            counter   8 bytes, little-endian

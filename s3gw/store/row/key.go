@@ -29,6 +29,8 @@ const (
 	KindIdentity = 'i'
 	KindEvent    = 'q'
 	KindQueued   = 'k'
+	// KindAccess is the first byte of AccessKey.
+	KindAccess = 'B'
 )
 
 // The counters of a slot.

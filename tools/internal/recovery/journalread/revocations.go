@@ -8,8 +8,10 @@ import (
 	"encoding/json"
 	"slices"
 
+	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/store/row"
 )
 
 type revocationRecord struct {
@@ -46,6 +48,34 @@ func (w *walk) findAccess() {
 			sh.access = append(sh.access, record{stripes: []*stripe{r.stripe}, sum: st.sum[:], header: st.header})
 		}
 	}
+}
+
+// withBucketAccess returns fn for rows in which the buckets have the access settings of the access records.
+func (sh *Shard) withBucketAccess(ctx context.Context, fn func(meta.Row) error) (func(meta.Row) error, error) {
+	saved := map[string]*row.Bucket{}
+	err := eachChange(ctx, sh.access, func(_ int, key, value []byte) error {
+		if key[0] != row.KindAccess || value == nil {
+			return nil
+		}
+		saved[string(key)] = new(row.Bucket)
+		return row.Decode(key, value, saved[string(key)])
+	})
+	if len(saved) == 0 {
+		return fn, err
+	}
+	return func(r meta.Row) (err error) {
+		var rec row.Bucket
+		if r.Key[0] != row.KindBucket || row.Decode(r.Key, r.Value, &rec) != nil {
+			return fn(r)
+		}
+		if access := saved[string(row.AccessKey(rec.Id))]; access != nil {
+			row.SetAccess(&rec, access)
+			if r.Value, err = row.Encode(&rec); err != nil {
+				return err
+			}
+		}
+		return fn(r)
+	}, err
 }
 
 // addRevoked gives a map the revocations of certificates that it lacks. Those are never undone, so any record counts.

@@ -47,6 +47,9 @@ func (sh *Shard) Rows(ctx context.Context, opt Options, fn func(meta.Row) error)
 	if err := sh.sort(ctx, changes, slices.Concat(records, sh.access), opt.InGaps); err != nil {
 		return err
 	}
+	if fn, err = sh.withBucketAccess(ctx, fn); err != nil {
+		return err
+	}
 	withoutLineage := func(r meta.Row) error { // its log indexes mean nothing in a new log
 		if isLineage(r.Key) {
 			return nil

@@ -151,13 +151,6 @@ func (h *histories) revokeOnFullDisks(then string) {
 	users := func() *directory.Directory {
 		return directory.New(client.NewMeta(h.operator.Map, h.operatorsHosts.Shards), accounts, directory.Options{})
 	}
-	cram := func(by int) {
-		h.change(func() {
-			for _, d := range h.disks {
-				d.crammed += by
-			}
-		})
-	}
 	h.beginHidingNames()
 	tenant := &directory.Tenant{Name: "lab"}
 	_, err = users().CreateTenant(h.ctx, tenant)
@@ -172,7 +165,7 @@ func (h *histories) revokeOnFullDisks(then string) {
 	stream := h.createBackup()
 	h.wait(time.Minute)
 
-	cram(1)
+	h.cram(1)
 	_, err = h.operator.Revoke(h.ctx, wire.RoleGateway, "stolen")
 	must(err)
 	h.wait(health.JournalLagMax)
@@ -192,9 +185,6 @@ func (h *histories) revokeOnFullDisks(then string) {
 		h.t.Errorf("the disks have %d pieces of revocation records, want two records of %d", n, copies)
 	}
 	must(users().ForRemoval().SetKey(h.ctx, a, "ann", "inactive", false))
-	if len(h.hosts) > 1 { // otherwise the response has waited
-		h.wait(health.JournalLagMax)
-	}
 	if _, n := h.showing("inactive"); n > 0 {
 		h.t.Errorf("%d pieces of the journal show the id of an access key", n)
 	}
@@ -202,10 +192,10 @@ func (h *histories) revokeOnFullDisks(then string) {
 	switch then {
 	case "restore":
 		h.eraseQuorum()
-		cram(-1)
+		h.cram(-1)
 		h.restoreFrom(stream)
 	case "free space and recover":
-		cram(-1)
+		h.cram(-1)
 		h.wait(10 * time.Minute)
 		must(users().SetKey(h.ctx, a, "ann", "activated", true))
 		h.wait(health.JournalLagMax)
@@ -215,7 +205,7 @@ func (h *histories) revokeOnFullDisks(then string) {
 		h.recoverFromDisks()
 	default:
 		found := h.examineDisks()
-		cram(-1)
+		h.cram(-1)
 		h.restoreFindings(found)
 	}
 	h.wait(health.JournalLagMax)
@@ -245,14 +235,7 @@ func TestADeletedAccountReturnsSuspendedWithItsBucket(t *testing.T) {
 		}
 		must(h.s3.CreateBucket(h.ctx, owner.Account().Canonical, "samples", ""))
 		h.wait(time.Minute)
-		cram := func(by int) {
-			h.change(func() {
-				for _, d := range h.disks {
-					d.crammed += by
-				}
-			})
-		}
-		cram(1)
+		h.cram(1)
 		h.wait(health.JournalLagMax)
 		must(h.s3.DeleteBucket(h.ctx, "samples"))
 		for _, tenant := range []*directory.Tenant{owner, other} {
@@ -264,7 +247,7 @@ func TestADeletedAccountReturnsSuspendedWithItsBucket(t *testing.T) {
 			h.crash(one, 0)
 			h.change(func() { one.eraseState(); h.wipe(one) })
 		}
-		cram(-1)
+		h.cram(-1)
 		for _, one := range h.hosts {
 			h.start(one)
 		}

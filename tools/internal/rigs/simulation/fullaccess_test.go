@@ -1,0 +1,122 @@
+//go:build integration
+
+package simulation
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"ashlar"
+	"ashlar/daemon/client"
+	"ashlar/daemon/meta"
+	"ashlar/placement/health"
+	"ashlar/s3gw/iam"
+	"ashlar/s3gw/iam/directory"
+	"ashlar/s3gw/sigv4"
+	"ashlar/s3gw/store"
+	"ashlar/s3gw/store/row"
+)
+
+// cram takes all space from the disks, or gives it back.
+func (h *histories) cram(by int) {
+	h.change(func() {
+		for _, d := range h.disks {
+			d.crammed += by
+		}
+	})
+}
+
+// recoverFromFullDisks loses the metadata at once, so that nothing can be saved after its response.
+func (h *histories) recoverFromFullDisks() {
+	found := h.examineDisks()
+	h.cram(-1)
+	h.restoreFindings(found)
+}
+
+func onOneAndThreeHosts(t *testing.T, do func(*histories)) {
+	for name, shape := range map[string]Shape{"one disk": oneDisk, "three hosts": threeHosts} {
+		t.Run(name, func(t *testing.T) { runHistories(t, shape, do) })
+	}
+}
+
+func TestABucketPolicyThatIsDeletedOnFullDisksStaysDeleted(t *testing.T) {
+	onOneAndThreeHosts(t, func(h *histories) {
+		for _, name := range []string{"closed", "deleted", "gone", "kept"} {
+			must(h.s3.CreateBucket(h.ctx, account, name, ""))
+			must(h.s3.PutSetting(h.ctx, name, "policy", []byte("public")))
+			must(h.s3.PutSetting(h.ctx, name, "tagging", []byte("tags")))
+		}
+		must(h.s3.DeleteBucket(h.ctx, "gone"))
+		if copies, err := h.rows.Scan(h.ctx, 0, meta.ScanRequest{Start: row.AccessKey(nil), End: row.Successor(row.AccessKey(nil))}); len(copies.Rows) != 3 {
+			h.t.Errorf("three buckets have %d copies of their access settings: %v", len(copies.Rows), err)
+		}
+		h.wait(health.JournalLagMax)
+		h.cram(1)
+		removing := h.s3.With(store.CallOptions{Removal: true})
+		must(removing.PutSetting(h.ctx, bucket, "cors", nil)) // the journal learns that it is full
+		h.wait(health.JournalLagMax)
+		must(removing.PutSetting(h.ctx, "deleted", "policy", nil))
+		must(h.s3.DeleteBucket(h.ctx, "deleted")) // it comes back
+		must(removing.PutSetting(h.ctx, "closed", "policy", nil))
+		must(removing.PutSetting(h.ctx, "closed", "public-access-block", []byte("all")))
+		h.recoverFromFullDisks()
+		for _, want := range [][3]string{
+			{"closed", "policy", ""}, {"closed", "public-access-block", "all"}, {"closed", "tagging", "tags"},
+			{"deleted", "policy", ""}, {"kept", "policy", "public"},
+		} {
+			if got, err := h.s3.Setting(h.ctx, want[0], want[1]); err != nil || string(got) != want[2] {
+				h.t.Errorf("the %s of the bucket %s is %q, want %q: %v", want[1], want[0], got, want[2], err)
+			}
+		}
+	})
+}
+
+func TestFullDisksAcknowledgeOnlyTheRevocationsThatTheySave(t *testing.T) {
+	onOneAndThreeHosts(t, func(h *histories) {
+		accounts, err := iam.NewStatic(iam.KeyConfig{}, nil)
+		must(err)
+		users := func() *directory.Directory {
+			return directory.New(client.NewMeta(h.operator.Map, h.operatorsHosts.Shards), accounts, directory.Options{})
+		}
+		tenant := &directory.Tenant{Name: "lab"}
+		_, err = users().CreateTenant(h.ctx, tenant)
+		must(err)
+		var names []string
+		for i := range 30 { // their long paths make them exceed the reserve
+			name := fmt.Sprint("user", i)
+			_, err = users().Create(h.ctx, tenant.Account(), directory.User, &directory.Principal{Name: name, Path: "/" + strings.Repeat("p", 500) + "/"})
+			must(err)
+			_, err = users().ImportKey(h.ctx, tenant.Account(), name, directory.ImportedKey{ID: name, Secret: strings.Repeat("s", 40)})
+			must(err)
+			names = append(names, name)
+		}
+		h.wait(health.JournalLagMax)
+		h.cram(1)
+		acknowledged := 0
+		for _, name := range names {
+			if err = users().ForRemoval().DeleteKey(h.ctx, tenant.Account(), name, name); err != nil {
+				break
+			}
+			acknowledged++
+			if acknowledged == 1 {
+				h.wait(health.JournalLagMax) // the journal learns that it is full
+			}
+		}
+		if acknowledged < 10 || !ashlar.Is(err, ashlar.Full) {
+			h.t.Errorf("%d deletions were acknowledged, and the last one returned %v", acknowledged, err)
+		}
+		if err := h.delete(h.model.objects[0]); err != nil {
+			h.t.Errorf("an object cannot be deleted: %v", err)
+		}
+		h.recoverFromFullDisks()
+		h.wait(time.Minute)
+		for i, name := range names {
+			if _, err := users().Lookup(h.ctx, name, ""); i < acknowledged && !errors.Is(err, sigv4.ErrUnknownKey) || i >= acknowledged && err != nil {
+				h.t.Errorf("after %d deletions, the key of %s: %v", acknowledged, name, err)
+			}
+		}
+	})
+}
