@@ -28,7 +28,7 @@ func addAlertFlags(f *pflag.FlagSet, prefix string) {
 		alert.MailTLS:                "starttls, tls or none (default: tls on port 465, none for localhost, otherwise starttls)",
 		alert.MailUser:               "`NAME` of the account at the SMTP server",
 		alert.MailPassword + "-file": "`FILE` with the password of the mail user",
-		alert.Webhook:                "`URL` of a Slack-compatible webhook for alerts",
+		alert.Webhook:                "`URL` of a webhook for alerts: Slack, Discord, Teams or a Slack-compatible chat",
 		alert.Webhook + "-file":      "`FILE` with the webhook's URL, which other local users then cannot see",
 		alert.Ntfy:                   "`URL` of an ntfy topic for alerts",
 		alert.Ntfy + "-file":         "`FILE` with the ntfy topic's URL",

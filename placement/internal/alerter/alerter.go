@@ -20,8 +20,8 @@ import (
 
 const (
 	roundMin, roundMax = time.Second, 10 * time.Second
-	// pingRounds pass between two pings, and before the first: a member that keeps crashing must send none.
-	pingRounds = 6
+	// pingInterval passes between two pings, and before the first: a member that keeps crashing must send none.
+	pingInterval = time.Minute
 	// retryMax bounds the pause after a failed delivery, which grows with the failure's age.
 	retryMax = 15 * time.Minute
 )
@@ -67,6 +67,8 @@ type Config struct {
 type Alerter struct {
 	cfg    Config
 	quorum Quorum
+	// mailSessions has an element for each connection to the mail server. It is never closed.
+	mailSessions chan struct{}
 
 	changing               sync.Mutex // held while the policy is read from the quorum or written there
 	policyFile, ledgerFile file
@@ -99,7 +101,7 @@ type retry struct {
 
 // New reads the member's files.
 func New(cfg Config, quorum Quorum) *Alerter {
-	a := &Alerter{cfg: cfg, quorum: quorum}
+	a := &Alerter{cfg: cfg, quorum: quorum, mailSessions: make(chan struct{}, mailSessionsMax)}
 	a.mu.ledger, a.mu.retries = newLedger(), map[string]retry{}
 	a.policyFile.load(filepath.Join(cfg.Dir, "alerts.json"), &a.mu.policy)
 	a.ledgerFile.load(filepath.Join(cfg.Dir, "alerts-sent.json"), &a.mu.ledger)
@@ -118,6 +120,7 @@ func (a *Alerter) Run(ctx context.Context) {
 		a.reload(ctx)
 		elapsed := min(time.Since(last), a.policy().Settings.Delay()/10) // one look must not end a delay
 		last = time.Now()
+		pingRounds := int((pingInterval-1)/a.policy().interval()) + 1
 		a.round(ctx, elapsed, n%pingRounds == 0)
 		a.saveLedger()
 	}
@@ -273,7 +276,7 @@ func (a *Alerter) deliver(ctx context.Context, all []delivery) {
 	for i := range all {
 		wg.Go(func() {
 			d := &all[i]
-			d.err = d.to.send(ctx, a.cfg.Transport, d.message)
+			d.err = a.send(ctx, d.to, d.message)
 			if d.err != nil && d.news != nil && a.relay(ctx, *d) {
 				d.err = nil
 			}

@@ -8,7 +8,6 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/mail"
 	"net/url"
 	"slices"
@@ -55,7 +54,7 @@ func destinations(s alert.Settings) (all []destination) {
 }
 
 // send returns an error that may be shown to anybody.
-func (d destination) send(parent context.Context, transport http.RoundTripper, m message) (err error) {
+func (a *Alerter) send(parent context.Context, d destination, m message) (err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(parent), sendTimeout)
 	defer cancel()
 	defer context.AfterFunc(parent, func() {
@@ -63,9 +62,9 @@ func (d destination) send(parent context.Context, transport http.RoundTripper, m
 		cancel()
 	})()
 	if d.kind == alert.MailTo {
-		err = d.sendMail(ctx, m)
+		err = d.sendMail(ctx, a.mailSessions, m)
 	} else {
-		err = d.sendRequest(ctx, transport, m)
+		err = d.sendRequest(ctx, a.cfg.Transport, m)
 	}
 	if err == nil {
 		return nil
@@ -76,6 +75,9 @@ func (d destination) send(parent context.Context, transport http.RoundTripper, m
 	text := plain(d.withoutSecrets(err.Error()), errorBytesMax)
 	if _, untrusted := errors.AsType[x509.UnknownAuthorityError](err); untrusted {
 		text += "; name its CA with ashlar alert set --ca-file"
+	}
+	if passwordRejectedByMicrosoft.MatchString(text) {
+		text += `; if Microsoft 365 accepts no password, use --mail-server YOUR-DOMAIN.mail.protection.outlook.com:25 --mail-user ""`
 	}
 	return errors.New(text)
 }
@@ -89,6 +91,9 @@ func (d destination) withoutSecrets(text string) string {
 	}
 	if u, err := url.Parse(d.target); err == nil && d.kind != alert.MailTo && u.RequestURI() != "/" {
 		secrets = []string{u.RequestURI()}
+		if discordPath.MatchString(u.Path) { // the query that was sent differs
+			secrets = append(secrets, u.EscapedPath())
+		}
 	}
 	for _, secret := range secrets {
 		text = strings.ReplaceAll(text, secret, "…")

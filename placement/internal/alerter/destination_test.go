@@ -48,6 +48,11 @@ func checkLacks(t *testing.T, text string, more ...string) {
 	}
 }
 
+// sendTo sends to the first destination of the settings.
+func sendTo(t *testing.T, settings alert.Settings, m message) error {
+	return New(Config{Dir: t.TempDir()}, nil).send(t.Context(), destinations(settings)[0], m)
+}
+
 func certificateOf(s *httptest.Server) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw}))
 }
@@ -68,7 +73,7 @@ func TestWebhooks(t *testing.T) {
 	address := strings.Replace(server.URL, "//", "//:"+secret+"@", 1) + "/" + secret
 	for _, kind := range []string{alert.Webhook, alert.Ntfy} {
 		send := func(address, ca string) error {
-			return destinations(alert.Settings{kind: address, alert.CA: ca})[0].send(t.Context(), nil, markupMessage(100))
+			return sendTo(t, alert.Settings{kind: address, alert.CA: ca}, markupMessage(100))
 		}
 		if err := send(address, certificateOf(server)); err != nil {
 			t.Fatal(err)
@@ -162,7 +167,7 @@ func TestMail(t *testing.T) {
 			alert.MailUser: "ann", alert.MailPassword: secret, alert.CA: certificateOf(certified)}
 		maps.Copy(settings, test.changes)
 		sent := markupMessage(1)
-		err = destinations(settings)[0].send(t.Context(), nil, sent)
+		err = sendTo(t, settings, sent)
 		ln.Close()
 		checkLacks(t, fmt.Sprint(err))
 		raw := <-received

@@ -8,6 +8,7 @@ import (
 	"net"
 	netmail "net/mail"
 	"os"
+	"regexp"
 	"strings"
 
 	"github.com/wneessen/go-mail"
@@ -15,8 +16,20 @@ import (
 	"ashlar/placement/alert"
 )
 
-// sendMail closes its connection when ctx ends, which the caller must ensure.
-func (d destination) sendMail(ctx context.Context, m message) error {
+// mailSessionsMax is what Microsoft 365 allows for one mailbox.
+const mailSessionsMax = 3
+
+// passwordRejectedByMicrosoft has the status codes with which Microsoft 365 rejects a login.
+var passwordRejectedByMicrosoft = regexp.MustCompile(`\b5\.7\.(139|30)\b`)
+
+// sendMail waits for a place in sessions. It closes its connection when ctx ends, which the caller must ensure.
+func (d destination) sendMail(ctx context.Context, sessions chan struct{}, m message) error {
+	select {
+	case sessions <- struct{}{}:
+		defer func() { <-sessions }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 	msg := mail.NewMsg(mail.WithNoDefaultUserAgent())
 	if err := errors.Join(msg.From(d.sender()), msg.To(d.target)); err != nil {
 		return err

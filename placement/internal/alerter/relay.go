@@ -51,7 +51,7 @@ func (a *Alerter) Relay(ctx context.Context, request []byte) error {
 	}
 	for _, d := range destinations(a.policy().Settings) {
 		if d.id == r.Destination && d.settingsHash() == r.Settings {
-			return d.send(ctx, a.cfg.Transport, message{r.Title, r.Lines, r.Urgent})
+			return a.send(ctx, d, message{r.Title, r.Lines, r.Urgent})
 		}
 	}
 	return invalid("this member does not have the same settings yet")

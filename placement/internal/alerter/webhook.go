@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"mime"
 	"net/http"
 	"net/url"
@@ -13,46 +14,36 @@ import (
 	"ashlar/placement/alert"
 )
 
-// chatBytesMax is below the sizes at which Slack splits a message, and ntfy turns it into an attachment.
-// Discord rejects more than 2,000 characters.
-const chatBytesMax, discordBytesMax = 3800, 1900
-
-// chatText keeps text from ending its code block, and from becoming a link or a mention. It uses no HTML
-// entities, because chats other than Slack show them literally in a code block.
-var chatText = strings.NewReplacer("<", "‹", ">", "›", "`", "'", "@", "@\u200b")
-
-// shortenLines drops entire lines, because a command that is cut short could name another disk.
-func (d destination) shortenLines(text string) string {
-	bytesMax := chatBytesMax
-	if strings.Contains(d.name, "discord") {
-		bytesMax = discordBytesMax
-	}
-	if len(text) <= bytesMax {
-		return text
-	}
-	return text[:strings.LastIndexByte(text[:bytesMax], '\n')+1] + "… ashlar status has the rest.\n"
+// ignoredPings are the responses with which Healthchecks drops a ping, although their status is 200.
+var ignoredPings = map[string]error{
+	"OK (not found)":    errors.New("the monitor has no check with this URL: copy it again, and pass it to ashlar alert set --ping"),
+	"OK (rate limited)": errors.New("the monitor gets too many pings, and has ignored this one: give each cluster its own check"),
 }
 
 func (d destination) request(ctx context.Context, m message) (*http.Request, error) {
+	invalidURL := errors.New("the URL is invalid") // the cause would repeat it
+	u, err := url.Parse(d.target)
+	if err != nil {
+		return nil, invalidURL
+	}
 	method, header, body := http.MethodPost, http.Header{"User-Agent": {"ashlar"}}, ""
 	switch d.kind {
 	case alert.Ping:
 		method = http.MethodGet
 	case alert.Ntfy:
-		body = d.shortenLines(m.body())
+		body = shortenLines(m.body(), chatBytesMax)
 		header.Set("Content-Type", "text/plain; charset=utf-8")
 		header.Set("X-Title", mime.BEncoding.Encode("utf-8", m.title))
 		if m.urgent {
 			header.Set("X-Priority", "high")
 		}
 	default:
-		text := d.shortenLines(chatText.Replace(m.title + "\n" + m.body()))
-		body = string(encode(map[string]string{"text": "```\n" + text + "```"}))
+		body = chatBody(m, u, header)
 		header.Set("Content-Type", "application/json")
 	}
-	req, err := http.NewRequestWithContext(ctx, method, d.target, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, u.String(), strings.NewReader(body))
 	if err != nil {
-		return nil, errors.New("the URL is invalid")
+		return nil, invalidURL
 	}
 	req.Header = header
 	return req, nil
@@ -77,6 +68,10 @@ func (d destination) sendRequest(ctx context.Context, transport http.RoundTrippe
 	defer resp.Body.Close()
 	if resp.StatusCode/100 != 2 { // the body may repeat the URL
 		return fmt.Errorf("the response is %d %s", resp.StatusCode, http.StatusText(resp.StatusCode))
+	}
+	if d.kind == alert.Ping {
+		body, _ := io.ReadAll(io.LimitReader(resp.Body, errorBytesMax)) // without it, the status counts
+		return ignoredPings[strings.TrimSpace(string(body))]
 	}
 	return nil
 }
