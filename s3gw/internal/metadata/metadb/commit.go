@@ -63,22 +63,24 @@ func (db *DB) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) e
 	if fence := meta.BoundTo(db.bound(meta.Guard{})).Generation; fence != nil && *fence < GenerationOf(began) {
 		return ashlar.E("store: commit", "", ashlar.Unavailable, errRecovered)
 	}
-	var boots uint64
+	var ours, boots uint64
+	var restarted time.Time
 	if len(db.options.Confirm) > 0 {
-		boots = wire.Boots(began) // of a map from before the confirmation
+		ours = wire.Boots(began) // of a map from before the confirmation
+		boots, restarted = db.otherBoots.get(shard, ours)
 	}
-	var restarted *wire.Restarted
 	for n := 0; ; n++ {
 		for _, confirm := range db.options.Confirm {
-			if err := confirm(ctx, restarted != nil); err != nil && unknown {
+			if err := confirm(ctx, restarted); err != nil && unknown {
 				return &UnknownError{err}
 			} else if err != nil {
 				return err
 			}
 		}
 		err := db.tryCommit(ctx, shard, txn, boots)
-		if restarted, _ = errors.AsType[*wire.Restarted](err); restarted != nil {
-			boots, err = restarted.Boots, ashlar.E("store: commit", "", ashlar.Busy, errors.New(restarted.Error()))
+		if theirs, ok := errors.AsType[*wire.Restarted](err); ok {
+			boots, restarted = theirs.Boots, db.otherBoots.learn(shard, ours, theirs.Boots)
+			err = ashlar.E("store: commit", "", ashlar.Busy, errors.New(theirs.Error()))
 		}
 		if session := SessionOf(ctx); err == nil && session != nil {
 			session.Note(shard, txn.Seen)

@@ -112,7 +112,7 @@ func TestCommitReportsOnlyWhatItKnows(t *testing.T) {
 func commitDespite(t *testing.T, script []incident, conds []meta.Cond) {
 	s := &troubledShard{Store: metatest.NewModel(), script: script, known: &topology.Map{Shards: make([]topology.Shard, 1)}}
 	db := New(s, func() *topology.Map { return s.known }, nil, nil)
-	confirm := func(context.Context, bool) error {
+	confirm := func(context.Context, time.Time) error {
 		if s.had(stripesGone) {
 			return errStripesGone
 		}

@@ -56,6 +56,8 @@ type shared struct {
 	// BeforeDirectoryCommit, if set, sees each transaction of the directory's shard first, and may add
 	// to it. Its result is called when the commit has ended.
 	BeforeDirectoryCommit func(context.Context, *meta.Txn) (after func(), err error)
+
+	otherBoots otherBoots
 }
 
 // New returns a DB without options. A nil clock is time.Now, and a nil log discards.

@@ -3,6 +3,7 @@ package metadb
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/audit"
@@ -24,9 +25,9 @@ type Options struct {
 	Origin *Origin
 }
 
-// A Confirmation fails if the stripes that a transaction refers to may be gone. With restarted, the shard has
-// reported a restart of a host, so it must read them.
-type Confirmation func(ctx context.Context, restarted bool) error
+// A Confirmation fails if the stripes that a transaction refers to may be gone. If restarted is not zero, the
+// shard reported a restart of a host at that time, so it must read those that it has not written or read since.
+type Confirmation func(ctx context.Context, restarted time.Time) error
 
 // With returns a view of db whose calls have these options too. Those that are set in more replace
 // those that db has. No option is turned off.

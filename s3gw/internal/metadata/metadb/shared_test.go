@@ -54,7 +54,7 @@ func newMember(rnd *rand.Rand, number int) *member {
 		stripesGone: rnd.IntN(12) == 0,
 		deadline:    time.Now().Add(time.Duration(1+rnd.IntN(4)) * time.Second),
 	}
-	m.options.Confirm = []Confirmation{func(context.Context, bool) error {
+	m.options.Confirm = []Confirmation{func(context.Context, time.Time) error {
 		if m.stripesGone {
 			return errStripesGone
 		}

@@ -64,28 +64,33 @@ func (s *Service) CommitConfirmed(ctx context.Context, b *catalog.Bucket, key st
 	if len(extents) == 0 {
 		return commit(metadb.Options{})
 	}
-	var confirmed atomic.Pointer[moment]
-	confirmed.Store(&began)
-	confirm := func(ctx context.Context, restarted bool) error {
+	type evidence struct {
+		moment
+		from time.Time // when the write or the probe began
+	}
+	var confirmed atomic.Pointer[evidence]
+	confirmed.Store(&evidence{began, began.at})
+	confirm := func(ctx context.Context, restarted time.Time) error {
 		now := s.Now()
-		if !restarted && confirmed.Load().rulesOutRestore(now) {
+		if last := confirmed.Load(); (restarted.IsZero() || last.from.After(restarted)) && last.rulesOutRestore(now) {
 			return nil
 		}
 		if err := s.probe(ctx, b.ID, key, extents); err != nil {
 			// Not wrapped: a piece that is not found must not become a 404.
 			return ashlar.E("store: commit", "", ashlar.Unavailable, fmt.Errorf("the data that was just stored cannot be read; repeat the request: %v", err))
 		}
-		now.at = time.Now()
-		confirmed.Store(&now)
+		probed := evidence{now, now.at}
+		probed.at = time.Now()
+		confirmed.Store(&probed)
 		return nil
 	}
-	if err := confirm(ctx, false); err != nil { // here it does not count against the commit's deadline
+	if err := confirm(ctx, time.Time{}); err != nil { // here it does not count against the commit's deadline
 		return err
 	}
 	if err := commit(metadb.Options{Confirm: []metadb.Confirmation{confirm}}); err != nil {
 		return err
 	}
-	if err := confirm(ctx, false); err != nil { // the last attempt itself may have spanned a restore
+	if err := confirm(ctx, time.Time{}); err != nil { // the last attempt itself may have spanned a restore
 		return &metadb.UnknownError{Err: err}
 	}
 	return nil
