@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ashlar"
@@ -22,6 +23,8 @@ const (
 	roundMin, roundMax = time.Second, 10 * time.Second
 	// pingInterval passes between two pings, and before the first: a member that keeps crashing must send none.
 	pingInterval = time.Minute
+	// pingSlack keeps a round that begins a moment early from postponing the ping.
+	pingSlack = roundMin / 2
 	// retryMax bounds the pause after a failed delivery, which grows with the failure's age.
 	retryMax = 15 * time.Minute
 )
@@ -69,6 +72,8 @@ type Alerter struct {
 	quorum Quorum
 	// mailSessions has an element for each connection to the mail server. It is never closed.
 	mailSessions chan struct{}
+	// mailTimeouts counts the sessions that got no response in time.
+	mailTimeouts atomic.Int64
 
 	changing               sync.Mutex // held while the policy is read from the quorum or written there
 	policyFile, ledgerFile file
@@ -115,13 +120,16 @@ func (p policy) interval() time.Duration { return min(max(p.Settings.Delay()/30,
 
 // Run returns when ctx has ended.
 func (a *Alerter) Run(ctx context.Context) {
-	last := time.Now()
-	for n := 1; ashlar.Sleep(ctx, ashlar.PollPause(ctx, a.policy().interval())) == nil; n++ {
+	last, lastPing := time.Now(), time.Now()
+	for ashlar.Sleep(ctx, ashlar.PollPause(ctx, a.policy().interval())) == nil {
 		a.reload(ctx)
 		elapsed := min(time.Since(last), a.policy().Settings.Delay()/10) // one look must not end a delay
 		last = time.Now()
-		pingRounds := int((pingInterval-1)/a.policy().interval()) + 1
-		a.round(ctx, elapsed, n%pingRounds == 0)
+		ping := last.Sub(lastPing) >= pingInterval-pingSlack
+		if ping {
+			lastPing = last
+		}
+		a.round(ctx, elapsed, ping)
 		a.saveLedger()
 	}
 }

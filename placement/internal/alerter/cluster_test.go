@@ -38,6 +38,7 @@ type cluster struct {
 	classes     []health.ClassStatus
 	maintenance []string
 	smart       *health.DiskSmart
+	hangs       time.Duration       // how long an exchange takes
 	broken      string              // the host of a destination that fails
 	received    map[string][]string // by host
 }
@@ -178,6 +179,9 @@ func (m *member) Store(_ context.Context, value []byte, revision int64) error {
 }
 
 func (m *member) Exchange(_ context.Context, share []byte) (replies [][]byte, silent []string) {
+	var hangs time.Duration
+	m.locked(func() { hangs = m.hangs })
+	time.Sleep(hangs)
 	for _, other := range m.members {
 		var a *Alerter
 		m.locked(func() { a = other.alerter })

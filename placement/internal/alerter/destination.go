@@ -53,8 +53,27 @@ func destinations(s alert.Settings) (all []destination) {
 	return all
 }
 
+var errNoResponse = fmt.Errorf("no response within %v", sendTimeout)
+
 // send returns an error that may be shown to anybody.
-func (a *Alerter) send(parent context.Context, d destination, m message) (err error) {
+func (a *Alerter) send(ctx context.Context, d destination, m message) error {
+	if d.kind == alert.MailTo {
+		return a.inMailSession(ctx, func() error { return a.sendNow(ctx, d, m) })
+	}
+	return a.sendNow(ctx, d, m)
+}
+
+// durationMax is how long send can take, if each recipient gets a message and d comes last.
+func (d destination) durationMax() time.Duration {
+	if d.kind != alert.MailTo {
+		return sendTimeout
+	}
+	recipients, _ := mail.ParseAddressList(d.settings[alert.MailTo]) // it was checked
+	waves := (len(recipients) + mailSessionsMax - 1) / mailSessionsMax
+	return time.Duration(waves) * sendTimeout
+}
+
+func (a *Alerter) sendNow(parent context.Context, d destination, m message) (err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(parent), sendTimeout)
 	defer cancel()
 	defer context.AfterFunc(parent, func() {
@@ -62,7 +81,7 @@ func (a *Alerter) send(parent context.Context, d destination, m message) (err er
 		cancel()
 	})()
 	if d.kind == alert.MailTo {
-		err = d.sendMail(ctx, a.mailSessions, m)
+		err = d.sendMail(ctx, m)
 	} else {
 		err = d.sendRequest(ctx, a.cfg.Transport, m)
 	}
@@ -70,7 +89,7 @@ func (a *Alerter) send(parent context.Context, d destination, m message) (err er
 		return nil
 	}
 	if ctx.Err() != nil {
-		return fmt.Errorf("no response within %v", sendTimeout)
+		return errNoResponse
 	}
 	text := plain(d.withoutSecrets(err.Error()), errorBytesMax)
 	if _, untrusted := errors.AsType[x509.UnknownAuthorityError](err); untrusted {

@@ -22,14 +22,28 @@ const mailSessionsMax = 3
 // passwordRejectedByMicrosoft has the status codes with which Microsoft 365 rejects a login.
 var passwordRejectedByMicrosoft = regexp.MustCompile(`\b5\.7\.(139|30)\b`)
 
-// sendMail waits for a place in sessions. It closes its connection when ctx ends, which the caller must ensure.
-func (d destination) sendMail(ctx context.Context, sessions chan struct{}, m message) error {
+// inMailSession calls send when one of the sessions is free. If another session times out meanwhile, it gives
+// up, so that a server that hangs costs one timeout and not one for every few recipients.
+func (a *Alerter) inMailSession(ctx context.Context, send func() error) error {
+	timeouts := a.mailTimeouts.Load()
 	select {
-	case sessions <- struct{}{}:
-		defer func() { <-sessions }()
+	case a.mailSessions <- struct{}{}:
+		defer func() { <-a.mailSessions }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	if a.mailTimeouts.Load() != timeouts {
+		return errNoResponse
+	}
+	err := send()
+	if errors.Is(err, errNoResponse) {
+		a.mailTimeouts.Add(1)
+	}
+	return err
+}
+
+// sendMail closes its connection when ctx ends, which the caller must ensure.
+func (d destination) sendMail(ctx context.Context, m message) error {
 	msg := mail.NewMsg(mail.WithNoDefaultUserAgent())
 	if err := errors.Join(msg.From(d.sender()), msg.To(d.target)); err != nil {
 		return err

@@ -33,7 +33,7 @@ func (a *Alerter) relay(ctx context.Context, d delivery) bool {
 	if len(others) == 0 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, sendTimeout+time.Second)
+	ctx, cancel := context.WithTimeout(ctx, d.to.durationMax()+time.Second)
 	defer cancel()
 	member := others[turn%len(others)]
 	if a.quorum.Relay(ctx, member, encode(relayed{d.to.id, d.message.title, d.message.lines, d.message.urgent, d.to.settingsHash()})) != nil {

@@ -2,6 +2,7 @@ package alerter
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -11,9 +12,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 	"unicode/utf16"
 
+	"ashlar"
 	"ashlar/placement/alert"
 )
 
@@ -151,6 +154,54 @@ func TestOnePingAMinuteWithAnyDelay(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestPingsContinueWhileAMemberHangs(t *testing.T) {
+	play(t, 1, func(c *cluster) {
+		c.set(alert.Settings{alert.Ping: "http://monitor/", alert.Delay: "10s"})
+		c.locked(func() { c.hangs = 5 * time.Second })
+		time.Sleep(10 * time.Minute)
+		if got := len(c.take("monitor")); got < 8 || got > 10 {
+			c.t.Errorf("%d pings in ten minutes", got)
+		}
+	})
+}
+
+// The sessions send to a webhook, because a socket has no virtual time.
+func TestEachMailSessionHasItsOwnTimeout(t *testing.T) {
+	mails := destinations(alert.Settings{alert.MailTo: "a@x.org, b@x.org, c@x.org, d@x.org, e@x.org, f@x.org, g@x.org, h@x.org"})
+	hook := destinations(alert.Settings{alert.Webhook: "http://slow/"})[0]
+	for takes, test := range map[time.Duration]struct {
+		want   error
+		within time.Duration
+	}{
+		sendTimeout - time.Second: {nil, mails[0].durationMax()},
+		time.Hour:                 {errNoResponse, sendTimeout},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			a, began := New(Config{Dir: t.TempDir(), Transport: slowServer(takes)}, nil), time.Now()
+			var sending sync.WaitGroup
+			for range mails {
+				sending.Go(func() {
+					err := a.inMailSession(t.Context(), func() error { return a.sendNow(t.Context(), hook, message{}) })
+					if !errors.Is(err, test.want) || time.Since(began) > test.within {
+						t.Errorf("sessions of %v: %v after %v", takes, err, time.Since(began))
+					}
+				})
+			}
+			sending.Wait()
+		})
+	}
+}
+
+// slowServer responds after that time.
+type slowServer time.Duration
+
+func (s slowServer) RoundTrip(req *http.Request) (*http.Response, error) {
+	if err := ashlar.Sleep(req.Context(), time.Duration(s)); err != nil {
+		return nil, err
+	}
+	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
 }
 
 // mailMock serves each connection with serve, until the test ends.
