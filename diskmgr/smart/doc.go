@@ -15,6 +15,7 @@
 // and over files of another version.
 //
 // A count of errors is a concern only while it grows, and a warning must outlast a disk that stops
-// reporting it. So Track keeps each disk's last facts in /var/lib/ashlar/smart/history/ID.json,
-// which outlasts a reboot. If that file is lost, only what the disk reports now counts, as new.
+// reporting it. So Track keeps what each log and counter last said in
+// /var/lib/ashlar/smart/history/ID.json, which outlasts a reboot. If that file is lost, only what the
+// disk reports now counts, as new.
 package smart

@@ -18,8 +18,6 @@ type Facts struct {
 	Taken    time.Time `json:"taken"`
 	// Repeated is when RepeatWarnings last stored these facts again, for lack of newer ones.
 	Repeated time.Time `json:"repeated,omitzero"`
-	// Unassessed says that the disk gave no overall assessment of its health.
-	Unassessed bool `json:"unassessed,omitempty"`
 	// Failing is the disk's own verdict: it expects to fail, and Verdict says in
 	// what words.
 	Failing bool   `json:"failing"`
@@ -33,9 +31,6 @@ type Facts struct {
 	Reallocated   int64 `json:"reallocated"`
 	Pending       int64 `json:"pending"`
 	Uncorrectable int64 `json:"uncorrectable"`
-	// An ATA disk can have two overlapping counts of uncorrectable errors. Uncorrectable is
-	// the greater one, which would hide the growth of LesserUncorrectable.
-	LesserUncorrectable int64 `json:"lesser_uncorrectable,omitempty"`
 	// Stable says which counts have stopped growing, and so are no concern. Track sets it.
 	Stable struct {
 		Reallocated   bool `json:"reallocated"`
@@ -48,6 +43,8 @@ type Facts struct {
 	// exceed 100. Temperature is in degrees Celsius.
 	Wear        int64 `json:"wear_percent"`
 	Temperature int64 `json:"temperature"`
+
+	reading *reading // set by Parse, and not stored
 }
 
 // Limits beyond which a number alone is worth a person's time.

@@ -3,6 +3,7 @@ package smart
 import (
 	"encoding/json"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,50 +12,42 @@ import (
 	"ashlar"
 )
 
-const (
-	// stableAfter is the default period of the scrub. A count that has not grown for that long has
-	// outlasted a read of all data.
-	stableAfter = 14 * 24 * time.Hour
-	// gapMax is the most that the time between two readings counts. So neither a step of the clock
-	// nor weeks without power end a warning that nobody could see.
-	gapMax = 24 * time.Hour
-	// saturatedCount is where a counter of 16 bits stops, however many errors follow.
-	saturatedCount = 1<<16 - 1
-)
+// gapMax is the most that the time between two readings counts. So neither a step of the clock
+// nor weeks without power end a warning that nobody could see.
+const gapMax = 24 * time.Hour
 
-// history is what is kept of a disk across reboots.
+// history is what is kept of a disk across reboots: the last word of each source.
 type history struct {
-	Taken               time.Time `json:"taken"`
-	Reallocated         trend     `json:"reallocated"`
-	Pending             trend     `json:"pending"`
-	Uncorrectable       trend     `json:"uncorrectable"`
-	LesserUncorrectable trend     `json:"lesser_uncorrectable"`
-	Last                Facts     `json:"last,omitzero"`
+	Taken         time.Time   `json:"taken"`
+	HardDisk      bool        `json:"hard_disk,omitempty"`
+	Findings      findings    `json:"findings,omitempty"`
+	Reallocated   trends      `json:"reallocated_by_source,omitempty"`
+	Pending       trends      `json:"pending_by_source,omitempty"`
+	Uncorrectable trends      `json:"uncorrectable_by_source,omitempty"`
+	Wear          wearHistory `json:"wear,omitzero"`
+	Last          Facts       `json:"last,omitzero"`
+	version6Trends
 }
 
-// trend is the last known value of a count, and for how long it has not grown.
-type trend struct {
-	Count int64         `json:"count"`
-	Quiet time.Duration `json:"quiet_ns"`
+// version6Trends are only inherited, and never updated.
+type version6Trends struct {
+	OldReallocated         trend `json:"reallocated,omitzero"`
+	OldPending             trend `json:"pending,omitzero"`
+	OldUncorrectable       trend `json:"uncorrectable,omitzero"`
+	OldLesserUncorrectable trend `json:"lesser_uncorrectable,omitzero"`
 }
 
-func (t *trend) observe(count int64, elapsed time.Duration) {
-	switch {
-	case count == Unknown:
-	case count > t.Count, count == saturatedCount:
-		*t = trend{Count: count}
-	default:
-		*t = trend{Count: count, Quiet: min(t.Quiet+elapsed, stableAfter)}
-	}
+func newHistory(taken time.Time) history {
+	return history{Taken: taken, Findings: findings{}, Reallocated: trends{}, Pending: trends{}, Uncorrectable: trends{}}
 }
-
-func (t *trend) stable() bool { return t.Quiet >= stableAfter }
 
 func historyDir(stateDir string) string { return filepath.Join(stateDir, "history") }
 
 func readHistory(name string) (h history, found bool) {
+	h = newHistory(time.Time{})
 	text, err := os.ReadFile(name)
-	found = err == nil && json.Unmarshal(text, &h) == nil
+	found = err == nil && json.Unmarshal(text, &h) == nil &&
+		h.Findings != nil && h.Reallocated != nil && h.Pending != nil && h.Uncorrectable != nil
 	return h, found
 }
 
@@ -66,49 +59,42 @@ func RenameHistory(stateDir, serial, disk string) {
 	}
 }
 
-// Track completes f from the history of the disk with that id, and adds f to that history. If the history
-// is missing, damaged or of another drive, all counts are new. An error means only that f could not be added.
+// Track completes f, which must come from Parse, from the history of the disk with that id, and adds f to that
+// history. If the history is missing, damaged or of another drive, all counts are new. An error means only that
+// f could not be added.
 func (f *Facts) Track(stateDir, disk string) error {
 	name := path(historyDir(stateDir), disk)
 	h, found := readHistory(name)
 	if cloned := h.Last.Serial != "" && f.Serial != "" && h.Last.Serial != f.Serial; !found || cloned {
-		h = history{Taken: f.Taken}
+		h = newHistory(f.Taken)
 	}
-	elapsed := min(max(f.Taken.Sub(h.Taken), 0), gapMax)
-	h.Taken = f.Taken
-	h.Reallocated.observe(f.Reallocated, elapsed)
-	h.Pending.observe(f.Pending, elapsed)
-	h.Uncorrectable.observe(f.Uncorrectable, elapsed)
-	if f.Uncorrectable != Unknown {
-		h.LesserUncorrectable.observe(f.LesserUncorrectable, elapsed)
-	}
-	f.Stable.Reallocated = h.Reallocated.stable()
-	f.Stable.Pending = h.Pending.stable()
-	f.Stable.Uncorrectable = h.Uncorrectable.stable() && h.LesserUncorrectable.stable()
-	f.keepWarnings(&h.Last)
-	h.Last = *f
+	h.observe(f)
 	if err := h.write(name); err != nil {
 		return ashlar.E("smart: write the history", disk, ashlar.Unavailable, err)
 	}
 	return nil
 }
 
-// keepWarnings takes from the last facts what a disk that got worse may no longer report.
-func (f *Facts) keepWarnings(last *Facts) {
-	keep := func(count *int64, lastCount int64, stable bool) {
-		if *count == Unknown && lastCount > 0 && !stable {
-			*count = lastCount
-		}
+// observe lets each source that was not read keep its last word, so that its absence neither ends a warning nor
+// starts one.
+func (h *history) observe(f *Facts) {
+	r, elapsed := f.reading, min(max(f.Taken.Sub(h.Taken), 0), gapMax)
+	maps.Copy(h.Findings, r.findings)
+	f.setFindings(h.Findings)
+
+	h.HardDisk = h.HardDisk || !r.ssd // the rotation rate can be missing too
+	h.Reallocated.inherit(r.reallocated, h.OldReallocated, trend{})
+	h.Pending.inherit(r.pending, h.OldPending, trend{})
+	h.Uncorrectable.inherit(r.uncorrectable, h.OldUncorrectable, h.OldLesserUncorrectable)
+	f.Reallocated, f.Stable.Reallocated = h.Reallocated.observe(r.reallocated, !h.HardDisk, elapsed)
+	f.Pending, f.Stable.Pending = h.Pending.observe(r.pending, !h.HardDisk, elapsed)
+	f.Uncorrectable, f.Stable.Uncorrectable = h.Uncorrectable.observe(r.uncorrectable, !h.HardDisk, elapsed)
+
+	f.Wear = h.Wear.observe(r.wear, h.Last.Wear)
+	if f.Temperature == Unknown && h.Last.Temperature >= temperatureMax {
+		f.Temperature = h.Last.Temperature
 	}
-	keep(&f.Reallocated, last.Reallocated, f.Stable.Reallocated)
-	keep(&f.Pending, last.Pending, f.Stable.Pending)
-	keep(&f.Uncorrectable, last.Uncorrectable, f.Stable.Uncorrectable)
-	if last.Wear >= wearMax { // wear does not heal: its counter has wrapped around, or is saturated
-		f.Wear = max(f.Wear, last.Wear)
-	}
-	if last.Failing && !f.Failing && f.Unassessed {
-		f.Failing, f.Verdict = true, last.Verdict
-	}
+	h.Taken, h.Last = f.Taken, *f
 }
 
 // RepeatWarnings writes to dir the last facts of each disk that had a concern. Call it before the disks are

@@ -1,6 +1,7 @@
 package smart
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -164,61 +165,81 @@ func Parse(p []byte) (Facts, error) {
 		}
 		return Facts{}, ashlar.E(op, "", ashlar.Unavailable, errors.New(strings.Join(words, ": ")))
 	}
+	r := o.reading(p)
 	f := Facts{
-		Version: Version, Serial: o.Serial, Model: o.Model, Protocol: o.Device.Protocol,
-		Reallocated: Unknown, Pending: Unknown, Uncorrectable: Unknown, LinkCRC: Unknown, Wear: Unknown,
-		Temperature: or(o.Temperature.Current), SelfTestFailed: selfTestFailed(p, o.Smartctl.ExitStatus),
-		Unassessed: !o.assessed(),
+		Version: Version, Serial: o.Serial, Model: cmp.Or(o.Model, o.ScsiModel), Protocol: o.Device.Protocol,
+		Reallocated: r.reallocated.credible(r.ssd).total(), Pending: r.pending.credible(r.ssd).total(),
+		Uncorrectable: r.uncorrectable.credible(r.ssd).total(), LinkCRC: r.linkCRC.credible(r.ssd).total(),
+		Wear: r.wear.percent(), Temperature: or(o.Temperature.Current), reading: r,
 	}
-	if f.Model == "" {
-		f.Model = o.ScsiModel
-	}
-	// smartctl fails an NVMe disk for any bit of its critical warning, heat among them: the
-	// bits are judged below.
-	warned := o.Nvme != nil && o.Nvme.CriticalWarning != 0
-	if s := o.SmartStatus; s != nil && s.Passed != nil && !*s.Passed && !warned {
-		if s.Scsi.ASC == scsiWarning {
-			f.Warning = s.Scsi.Words
-		} else {
-			f.Failing, f.Verdict = true, s.Scsi.Words
-		}
-	}
-	switch {
-	case o.Nvme != nil:
-		o.nvme(&f)
-	case len(o.Attributes.Table) > 0 || len(o.Statistics.Pages) > 0:
-		o.ata(&f)
-	default:
-		o.scsi(&f)
+	f.setFindings(r.findings)
+	if f.Temperature == Unknown && o.Nvme != nil {
+		f.Temperature = or(o.Nvme.Temperature)
 	}
 	if f.Temperature == 0 { // what a disk without a sensor reports
 		f.Temperature = Unknown
 	}
-	if f.Unassessed && max(f.Reallocated, f.Pending, f.Uncorrectable, f.Wear) == Unknown && len(f.Concerns()) == 0 {
+	if !o.assessed() && max(f.Reallocated, f.Pending, f.Uncorrectable, f.Wear) == Unknown && len(f.Concerns()) == 0 {
 		return Facts{}, ashlar.E(op, "", ashlar.Unavailable, errors.New("the disk has no SMART data"))
 	}
 	return f, nil
 }
 
-func (o *output) ata(f *Facts) {
+// reading takes the text that o was decoded from.
+func (o *output) reading(text []byte) *reading {
+	r := &reading{
+		findings: findings{}, reallocated: counts{}, pending: counts{}, uncorrectable: counts{}, linkCRC: counts{},
+		wear: wearSources{indicator: Unknown, vendor: Unknown}, ssd: o.RotationRate == 0,
+	}
+	if failed, known := selfTestFailed(text, o.Smartctl.ExitStatus); known {
+		r.findings[fromSelfTests] = finding{Failed: failed}
+	}
+	if o.assessed() {
+		r.findings[fromAssessment] = o.assessment()
+	}
+	switch {
+	case o.Nvme != nil:
+		r.uncorrectable.set(fromPrimary, or(o.Nvme.MediaErrors))
+		r.wear.vendor = or(o.Nvme.PercentageUsed, o.Endurance.Percent)
+	case len(o.Attributes.Table) > 0 || len(o.Statistics.Pages) > 0:
+		o.ata(r)
+	default:
+		o.scsi(r)
+	}
+	return r
+}
+
+func (o *output) assessment() finding {
+	switch s := o.SmartStatus; {
+	case o.Nvme != nil && o.Nvme.CriticalWarning != 0: // smartctl fails the disk for any bit, heat among them
+		return nvmeFinding(o.Nvme.CriticalWarning)
+	case s == nil || s.Passed == nil || *s.Passed:
+		return finding{}
+	case s.Scsi.ASC == scsiWarning:
+		return finding{Warning: s.Scsi.Words}
+	default:
+		return finding{Failed: true, Verdict: s.Scsi.Words}
+	}
+}
+
+func (o *output) ata(r *reading) {
 	var failed, usage []string
-	reported, found := int64(Unknown), int64(Unknown) // to the host; by the disk itself
 	for _, a := range o.Attributes.Table {
 		raw := a.errorCount()
 		switch a.ID {
 		case 5:
-			f.Reallocated = raw
+			r.reallocated.set(fromPrimary, raw)
 		case 197:
 			if raw == 1 && o.pendingFlips(&a) {
 				raw = 0
 			}
-			f.Pending = raw
-		case 187:
-			reported = raw
+			r.pending.set(fromPrimary, raw)
+		case 187: // reported to the host
+			r.uncorrectable.set(fromPrimary, raw)
 		case 198:
-			found = raw
+			r.uncorrectable.set(fromOfflineScan, raw)
 		case 199:
-			f.LinkCRC = raw
+			r.linkCRC.set(fromPrimary, raw)
 		}
 		switch {
 		case a.WhenFailed != "now":
@@ -228,30 +249,28 @@ func (o *output) ata(f *Facts) {
 			failed = append(failed, a.Name)
 		}
 	}
-	f.Reallocated = o.errorCount(reallocatedSectors, f.Reallocated)
-	f.Pending = o.errorCount(pendingSectors, f.Pending)
-	f.LinkCRC = o.errorCount(interfaceCRCErrors, f.LinkCRC)
-	f.Wear = o.ataWear()
-	reported = o.errorCount(reportedUncorrectable, reported)
-	f.Uncorrectable, f.LesserUncorrectable = max(reported, found), max(0, min(reported, found))
+	r.reallocated.set(fromStatistics, o.Statistics.errorCount(reallocatedSectors))
+	r.pending.set(fromStatistics, o.Statistics.errorCount(pendingSectors))
+	r.uncorrectable.set(fromStatistics, o.Statistics.errorCount(reportedUncorrectable))
+	r.linkCRC.set(fromStatistics, o.Statistics.errorCount(interfaceCRCErrors))
+	r.wear = o.ataWear()
+	var f finding
 	if len(usage) > 0 {
 		f.Warning = "a usage attribute has reached its threshold: " + strings.Join(usage, ", ")
 	}
 	if len(failed) > 0 {
-		f.Failing, f.Verdict = true, "below its threshold: "+strings.Join(failed, ", ")
+		f.Failed, f.Verdict = true, "below its threshold: "+strings.Join(failed, ", ")
+	}
+	if len(o.Attributes.Table) > 0 {
+		r.findings[fromAttributes] = f
 	}
 }
 
 // warnings are the bits of the critical warning of an NVMe disk.
 var warnings = []string{"few spare blocks are left", "", "its reliability is degraded", "the medium is read-only", "the backup of its memory has failed"}
 
-func (o *output) nvme(f *Facts) {
-	f.Uncorrectable = or(o.Nvme.MediaErrors)
-	f.Wear = or(o.Nvme.PercentageUsed, o.Endurance.Percent)
-	if f.Temperature == Unknown {
-		f.Temperature = or(o.Nvme.Temperature)
-	}
-	switch bits := o.Nvme.CriticalWarning; {
+func nvmeFinding(bits number) (f finding) {
+	switch {
 	case bits>>len(warnings) != 0:
 		f.Warning = fmt.Sprintf("critical warning %#x", bits)
 	case bits&(1<<1) != 0:
@@ -259,23 +278,19 @@ func (o *output) nvme(f *Facts) {
 	}
 	var words []string
 	for bit, text := range warnings { // bit 1 is heat, which predicts no failure
-		if text != "" && o.Nvme.CriticalWarning>>bit&1 != 0 {
+		if text != "" && bits>>bit&1 != 0 {
 			words = append(words, text)
 		}
 	}
-	if len(words) > 0 {
-		f.Failing, f.Verdict = true, strings.Join(words, ", ")
-	}
+	f.Failed, f.Verdict = len(words) > 0, strings.Join(words, ", ")
+	return f
 }
 
-func (o *output) scsi(f *Facts) {
-	f.Reallocated = or(o.Grown)
-	f.Pending = or(o.Pending.Count)
-	f.Wear = or(o.ScsiEndurance, o.Endurance.Percent)
-	for _, log := range []string{"read", "write", "verify"} {
-		if n := o.Errors[log].Uncorrected; n != nil {
-			f.Uncorrectable = max(f.Uncorrectable, 0)
-			f.Uncorrectable = min(f.Uncorrectable, math.MaxInt64-int64(*n)) + int64(*n)
-		}
+func (o *output) scsi(r *reading) {
+	r.reallocated.set(fromPrimary, or(o.Grown))
+	r.pending.set(fromPrimary, or(o.Pending.Count))
+	r.wear.vendor = or(o.ScsiEndurance, o.Endurance.Percent)
+	for _, log := range scsiErrorLogs {
+		r.uncorrectable.set(log, or(o.Errors[string(log)].Uncorrected))
 	}
 }

@@ -18,18 +18,40 @@ type code struct {
 	Value int `json:"value"`
 }
 
-// selfTestFailed reports whether a self-test has failed, and no extended one has passed since.
-func selfTestFailed(output []byte, exitStatus int) bool {
-	log := append(scsiSelfTests(output), nvmeSelfTests(output)...)
-	for _, test := range log {
-		if test.failed {
-			return true
-		}
-		if test.extended && test.passed {
-			return false
+// selfTestFailed reports whether a self-test has failed, and no extended one has passed since. That is
+// not known if the log shows neither: it may be unreadable, or newer tests may have displaced the failure.
+func selfTestFailed(output []byte, exitStatus int) (failed, known bool) {
+	for _, test := range append(scsiSelfTests(output), nvmeSelfTests(output)...) {
+		if test.failed || test.extended && test.passed {
+			return test.failed, true
 		}
 	}
-	return exitStatus&selfTestErrors != 0
+	failed = exitStatus&selfTestErrors != 0
+	return failed, failed || ataExtendedTestPassed(output)
+}
+
+// ataExtendedTestPassed reports whether the log of an ATA disk has such a test, at any place.
+func ataExtendedTestPassed(output []byte) bool {
+	const extended, captive = 0x02, 0x80
+	var fields struct {
+		Log struct {
+			Standard struct {
+				Table []struct {
+					Type   code `json:"type"`
+					Status code `json:"status"`
+				} `json:"table"`
+			} `json:"standard"`
+		} `json:"ata_smart_self_test_log"`
+	}
+	if json.Unmarshal(output, &fields) != nil {
+		return false
+	}
+	for _, entry := range fields.Log.Standard.Table {
+		if entry.Type.Value&^captive == extended && entry.Status.Value>>4 == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // scsiSelfTests returns the log of a SCSI disk, newest first. The numbers are from SPC-3, 7.2.10.

@@ -54,7 +54,7 @@ func TestParse(t *testing.T) {
 	for name, c := range samples {
 		got, err := smart.Parse(sample(t, name))
 		c.want.Version = smart.Version
-		if err != nil || got != c.want {
+		if err != nil || smart.Stored(got) != c.want {
 			t.Errorf("%s: %v\ngot  %+v\nwant %+v", name, err, got, c.want)
 		}
 		concerns := got.Concerns()
@@ -93,7 +93,7 @@ func TestFactsAreReadBackUntilTheyAreOld(t *testing.T) {
 	if err := smart.Write(dir, f.Serial, f); err != nil {
 		t.Fatal(err)
 	}
-	if got, ok := smart.Read(dir, f.Serial, now.Add(smart.MaxAge)); !ok || got != f {
+	if got, ok := smart.Read(dir, f.Serial, now.Add(smart.MaxAge)); !ok || got != smart.Stored(f) {
 		t.Errorf("%+v, %v", got, ok)
 	}
 	for what, at := range map[string]time.Time{"old": now.Add(smart.MaxAge + 1), "of the future": now.Add(-smart.MaxAge - 1)} {
@@ -189,7 +189,7 @@ func FuzzParse(f *testing.F) {
 		if err := smart.Write(dir, "s", facts); err != nil {
 			t.Fatal(err)
 		}
-		if got, ok := smart.Read(dir, "s", facts.Taken); !ok || got != facts {
+		if got, ok := smart.Read(dir, "s", facts.Taken); !ok || got != smart.Stored(facts) {
 			t.Errorf("%+v became %+v", facts, got)
 		}
 	})

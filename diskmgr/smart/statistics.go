@@ -43,15 +43,10 @@ func (s *statistics) entry(of statistic) statisticEntry {
 	return statisticEntry{}
 }
 
-// errorCount combines a statistic with the count of its attribute. Either may be Unknown.
-func (o *output) errorCount(of statistic, vendor int64) int64 {
-	entry := o.Statistics.entry(of)
-	standard := or(entry.Value)
-	switch {
-	case entry.Flags.Normalized, standard > plausibleCountMax:
-		return vendor
-	case o.RotationRate == 0 && vendor != Unknown: // some SSDs have thousands there, and no error by their attributes
-		return vendor
+// errorCount returns Unknown unless the entry is a plausible count.
+func (s *statistics) errorCount(of statistic) int64 {
+	if entry := s.entry(of); !entry.Flags.Normalized && or(entry.Value) <= plausibleCountMax {
+		return or(entry.Value)
 	}
-	return max(standard, vendor) // a hard disk may maintain only one of them
+	return Unknown
 }

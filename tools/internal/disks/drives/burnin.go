@@ -99,13 +99,14 @@ func smartProblems(before, after *smart.Facts) (problems []string) {
 		}
 		return nil
 	}
+	from, to := before.ComparableWith(after), after.ComparableWith(before)
 	for _, count := range []struct {
 		name          string
 		before, after int64
 	}{
-		{"reallocated sectors", before.Reallocated, after.Reallocated},
-		{"uncorrectable errors", before.Uncorrectable, after.Uncorrectable},
-		{"link CRC errors", before.LinkCRC, after.LinkCRC},
+		{"reallocated sectors", from.Reallocated, to.Reallocated},
+		{"uncorrectable errors", from.Uncorrectable, to.Uncorrectable},
+		{"link CRC errors", from.LinkCRC, to.LinkCRC},
 	} {
 		if count.before != smart.Unknown && count.after > count.before {
 			problems = append(problems, fmt.Sprintf("its %s grew from %d to %d", count.name, count.before, count.after))

@@ -1,0 +1,7 @@
+package smart
+
+// Stored returns what a file keeps of f.
+func Stored(f Facts) Facts {
+	f.reading = nil
+	return f
+}
