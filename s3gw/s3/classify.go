@@ -152,6 +152,9 @@ func Classify(err error) *Error {
 	if errors.Is(err, store.ErrSitePaused) {
 		return &Error{Code: ServiceUnavailable, Message: "The sites are changing roles. Repeat the request.", RetryAfterSeconds: retrySeconds}
 	}
+	if meta.IsUnsaved(err) {
+		return &Error{Code: ChangeNotSaved, Err: err}
+	}
 	if errors.Is(err, context.Canceled) {
 		return &Error{Code: RequestTimeout, Message: "The request was cancelled.", Err: err}
 	}

@@ -118,6 +118,8 @@ const (
 
 	NoSuchResource
 	ReadOnlySite
+	// ChangeNotSaved has a status that SDKs do not retry: a second deletion would only say that the key is unknown.
+	ChangeNotSaved
 )
 
 type codeInfo struct {
@@ -244,6 +246,8 @@ var codes = [...]codeInfo{
 	PackedPolicyTooLarge:            {"PackedPolicyTooLarge", 400, "The session policies are larger than allowed."},
 	Throttling:                      {"Throttling", 400, "Rate exceeded"},
 	ValidationError:                 {"ValidationError", 400, "The input fails to satisfy the constraints."},
+	ChangeNotSaved: {"ChangeNotSaved", http.StatusInsufficientStorage, "The change is in effect, but the disks are too full to save it, " +
+		"so a recovery from them could undo it. Delete objects or add disks; it is then saved automatically."},
 }
 
 // String returns the code as it stands in the XML.

@@ -20,3 +20,10 @@ func TestFullNamesItsCause(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnsavedChangeSaysThatItIsInEffect(t *testing.T) {
+	e := Classify(ashlar.E("store: put setting", "", ashlar.Full, meta.Unsaved("shard=0")))
+	if e.Code.Status() != 507 || !strings.Contains(e.Text(), "is in effect") || !strings.Contains(e.Text(), "add disks") {
+		t.Errorf("%v, %q", e.Code, e.Text())
+	}
+}

@@ -104,6 +104,7 @@ func TestErrors(t *testing.T) {
 		{429, "", "429 Too Many Requests", true},
 		{501, "", "501 Not Implemented", false},
 		{502, "<html>", "502 Bad Gateway", true},
+		{507, "<Error><Code>ChangeNotSaved</Code></Error>", "ChangeNotSaved", false},
 	} {
 		c := serve(t, 0, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Location", "/elsewhere")

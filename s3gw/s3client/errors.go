@@ -81,6 +81,9 @@ func errorIn(err error) Error {
 // Transient reports whether the same request may succeed later.
 func Transient(err error) bool {
 	e := errorIn(err)
+	if e.Code == "ChangeNotSaved" { // it took effect, so a repetition could hide that it is not saved
+		return false
+	}
 	return e.Status >= 500 && e.Status != http.StatusNotImplemented || e.Status == http.StatusTooManyRequests ||
 		e.Code == "RequestTimeout" || errors.As(err, &ConnError{})
 }

@@ -41,13 +41,7 @@ func (s *Store) PutSetting(ctx context.Context, name, setting string, value []by
 // fn's.
 func (s *Store) ChangeSetting(ctx context.Context, name, setting string, fn func(Access) ([]byte, error)) error {
 	s = s.forContext(ctx)
-	return fail("put setting", name, s.catalog.Change(ctx, name, func(b *catalog.Bucket, rec *row.Bucket) error {
-		value, err := fn(accessOf(b))
-		if err != nil {
-			return err
-		}
-		return catalog.PutSetting(rec, setting, value)
-	}))
+	return fail("put setting", name, s.catalog.ChangeSetting(ctx, name, setting, func(b *catalog.Bucket) ([]byte, error) { return fn(accessOf(b)) }))
 }
 
 // SetTags replaces the tags of a version of an object; an empty version is the

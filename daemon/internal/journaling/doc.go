@@ -76,7 +76,8 @@
 // changes may be missing. The deletion alone would not do, because an offline disk keeps its copy of the
 // witness. The marker goes to whichever disks are online, as changes do, and uses the space of tombstones.
 // So do the changed rows that decide access, and the revoked certificates (revocations.go), which a recovery applies.
-// With any number of replicas, a change of such a row waits for that record, and is rejected if it does not fit.
+// With any number of replicas, a change of such a row waits for that record. If the record cannot be written or
+// omits the row, the change stays in effect, and returns meta.Unsaved. Only additions are rejected for lack of space.
 //
 // The trash then frees the deletions that the journal has. If that makes no space within two minutes,
 // it frees the others too. A recovery would list those objects again, as unreadable.

@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"time"
 
@@ -21,6 +22,18 @@ import (
 
 // revocationsKey is that of the row which lists the records, so that a later session can delete them.
 var revocationsKey = []byte{journal.RowKind, 'r'}
+
+// bulkyBytes is exceeded by a bucket's access settings that still have a policy of some length. Any tenant can make
+// many of those, so they get only the first half of the record.
+const bulkyBytes = ashlar.KiB
+
+// accessRow is a row that decides access, and that the journal may lack.
+type accessRow struct {
+	encoded []byte // by journal.AppendRow
+	index   uint64 // at or after its last change
+	// listed says that a record has had the row. Later ones must have it too, because they replace that one.
+	listed bool
+}
 
 type revocationRecord struct {
 	Kind    journal.Revoked `json:"kind"`
@@ -34,8 +47,10 @@ type revocationRecord struct {
 type revocations struct {
 	records []revocationRecord
 	next    uint32 // the number of the next one: an attempt that has failed may have left other bytes under its own
+	// rows are those of the log up to the index read. On full disks, the log is soon cut after the journal's end.
+	rows map[string]accessRow
 	// The rows are saved up to the log index saved, and were last tried at tried.
-	saved, tried uint64
+	read, saved, tried uint64
 	// certificates are those that the last map or record of the session revokes.
 	certificates                  []topology.Revocation
 	accessRetry, certificateRetry bypassRetry
@@ -45,64 +60,105 @@ func (s *session) loadRevocations(ctx context.Context) {
 	if s.l.Shard() != 0 {
 		return
 	}
+	s.revocations.rows = map[string]accessRow{}
+	s.l.SetAccessSpace(0, s.layout.changeBytes)
 	if row, err := s.l.Get(ctx, 0, revocationsKey); err == nil {
 		_ = json.Unmarshal(row.Value, &s.revocations.records) // the orphan search frees those that are not listed
 	}
 }
 
-// saveAccess writes the rows that decide access, if the journal lacks any. Their transactions get no response before.
+// saveAccess writes the rows that decide access, if the journal lacks any. Their transactions wait for the result.
 func (s *session) saveAccess(ctx context.Context) {
+	if s.l.Shard() != 0 {
+		return
+	}
 	v, changed := &s.revocations, s.l.AccessChanged()
+	err := s.readAccess()
 	header := journal.RecordAt(s.names.keyOf(s.w.cfg.Maps()))
 	if changed <= s.head.Index {
 		s.l.SetAccessSpace(header, s.layout.changeBytes)
-	}
-	if changed <= max(v.saved, s.head.Index) {
-		s.l.SetAccessSaved(changed)
+		s.l.SetAccessSaved(changed, nil)
 		return
 	}
-	if changed == v.tried && !v.accessRetry.begin(s.w.cfg.Maps().Epoch) {
+	if changed <= v.saved || changed == v.tried && !v.accessRetry.begin(s.w.cfg.Maps().Epoch) {
 		return
 	}
 	v.tried = changed
-	rows, index, err := s.accessRows()
-	if err == nil {
-		s.l.SetAccessSpace(header+len(rows), s.layout.changeBytes)
-	}
-	if err == nil && len(rows) > 0 {
-		err = s.writeRevocations(ctx, journal.RevokedAccess, index, rows)
+	record, omitted := v.accessRecord(s.layout.changeBytes/2 - header)
+	s.l.SetAccessSpace(header+len(record), s.layout.changeBytes)
+	if err == nil && len(record) > 0 {
+		err = s.writeRevocations(ctx, journal.RevokedAccess, v.read, record)
 	}
 	if err != nil {
 		s.log.Error("journal: the disks are full, and a recovery could undo changes of users and access keys", "error", err)
+		s.l.SetAccessFailed(changed)
 		return
 	}
-	v.saved, v.accessRetry = index, bypassRetry{}
-	s.l.SetAccessSaved(index)
+	v.saved, v.accessRetry = v.read, bypassRetry{}
+	s.l.SetAccessSaved(v.saved, omitted)
 }
 
-// accessRows returns the rows that decide access and have changed since the journal's end, as they are at an index.
-func (s *session) accessRows() (record []byte, index uint64, err error) {
+// readAccess brings revocations.rows up to date. It reads only the log since the last call.
+func (s *session) readAccess() error {
+	v := &s.revocations
+	maps.DeleteFunc(v.rows, func(_ string, r accessRow) bool { return r.index <= s.head.Index })
 	view, err := s.l.View()
 	if err != nil {
-		return nil, 0, err
+		return err
 	}
 	defer view.Close()
-	rows, _, err := view.Since(s.head.Index)
-	for some := []byte(nil); err == nil && len(record) <= s.layout.changeBytes; {
+	from := max(v.read, s.head.Index)
+	if s.l.AccessChanged() <= from {
+		v.read = view.Index
+		return nil
+	}
+	rows, _, err := view.Since(from)
+	for some := []byte(nil); err == nil; {
 		if some, err = rows(some[:0], changeMax); len(some) == 0 {
 			break
 		}
 		for r := bufio.NewReader(bytes.NewReader(some)); err == nil; {
 			var key, value []byte
 			if key, value, err = journal.ReadRow(r); journal.DecidesAccess(key) {
-				record = journal.AppendRow(record, key, value)
+				v.rows[string(key)] = accessRow{journal.AppendRow(nil, key, value), view.Index, v.rows[string(key)].listed}
 			}
 		}
 		if err == io.EOF {
 			err = nil
 		}
 	}
-	return record, view.Index, err
+	if err == nil {
+		v.read = view.Index
+	}
+	return err
+}
+
+// accessRecord returns the rows as a record. It omits the settings of buckets that are bulky, and would make it
+// longer than bulkyMax.
+func (v *revocations) accessRecord(bulkyMax int) (record []byte, omitted map[string]bool) {
+	optional := func(key string, r accessRow) bool {
+		return !r.listed && key[0] == journal.BucketAccessKind && len(r.encoded) > bulkyBytes
+	}
+	size := 0
+	for key, r := range v.rows {
+		if !optional(key, r) {
+			size += len(r.encoded)
+		}
+	}
+	omitted = map[string]bool{}
+	for _, key := range slices.Sorted(maps.Keys(v.rows)) {
+		r := v.rows[key]
+		if optional(key, r) {
+			if size+len(r.encoded) > bulkyMax {
+				omitted[key] = true
+				continue
+			}
+			size += len(r.encoded)
+		}
+		r.listed = true
+		v.rows[key], record = r, append(record, r.encoded...)
+	}
+	return record, omitted
 }
 
 // saveCertificates writes the revoked certificates, if the journal may lack any.

@@ -36,9 +36,12 @@ func ParseRevokedKey(key string) (kind Revoked, session uint64, ok bool) {
 	return "", 0, false
 }
 
+// BucketAccessKind is the first byte of a row with the access settings of a bucket. No other row depends on it.
+const BucketAccessKind = 'B'
+
 // DecidesAccess reports whether a row of shard 0 is that of an identity ("i"), of a deleted access key ("Ak"), or
 // has the access settings of a bucket ("B"). The roster of encryption keys ("iw") is left out, because it must agree with
 // the rows of objects.
 func DecidesAccess(key []byte) bool {
-	return len(key) > 1 && (key[0] == 'i' && key[1] != 'w' || key[0] == 'B') || bytes.HasPrefix(key, []byte("Ak"))
+	return len(key) > 1 && (key[0] == 'i' && key[1] != 'w' || key[0] == BucketAccessKind) || bytes.HasPrefix(key, []byte("Ak"))
 }

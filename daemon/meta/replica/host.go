@@ -362,6 +362,11 @@ func (h calls) Commit(ctx context.Context, opts meta.Options, shard ashlar.Shard
 		}
 	}
 	if err == nil {
+		if t := r.tenure.Load(); t.usesReserve(opts, txn) {
+			n := int64(accessBytes(txn))
+			t.accessPending.Add(n)
+			defer t.accessPending.Add(-n)
+		}
 		if err = h.admit(opts, r, txn); err != nil && h.answered(ctx, opts, r, txn.ID) {
 			err = nil // it writes nothing again, and gets the remembered answer
 		}

@@ -128,7 +128,7 @@ const (
 	JournalOff
 	// JournalFull: reads and removals do not wait, for only they make space. Other transactions
 	// that would wait are rejected. With any number of replicas, a change of access waits for
-	// Tenure.SetAccessSaved, and is rejected if it exceeds Tenure.SetAccessSpace.
+	// Tenure.SetAccessSaved or SetAccessFailed. Unless it is a removal, it must fit Tenure.SetAccessSpace.
 	JournalFull
 	// JournalReadOnly: no disk accepts writes. Reads do not wait, and transactions that would are rejected.
 	JournalReadOnly
@@ -153,9 +153,13 @@ type Tenure struct {
 
 	changes, waiters chan struct{} // of capacity 1
 	durable          atomic.Uint64
-	accessSaved      atomic.Uint64
-	accessSpace      atomic.Pointer[accessSpace]
 	mode             atomic.Uint32
+
+	accessSaved  atomic.Pointer[accessSaved]
+	accessFailed atomic.Uint64
+	accessSpace  atomic.Pointer[accessSpace]
+	// accessPending is the accessBytes of the running calls that use the reserve.
+	accessPending atomic.Int64
 
 	mu       sync.Mutex
 	advanced chan struct{} // closed when durable or mode changes; nil while nobody waits
@@ -225,12 +229,33 @@ func (t *Tenure) AccessChanged() uint64 {
 	return t.r.machine.journal.access.Load()
 }
 
+// accessSaved has the arguments of SetAccessSaved.
+type accessSaved struct {
+	index   uint64
+	omitted map[string]bool
+}
+
 // SetAccessSaved says that changes of those rows up to an index are on the disks, although the journal is full.
-func (t *Tenure) SetAccessSaved(index uint64) {
-	if index > t.accessSaved.Load() {
-		t.accessSaved.Store(index)
+// The rows with the omitted keys are not. The map must not be changed afterwards.
+func (t *Tenure) SetAccessSaved(index uint64, omitted map[string]bool) {
+	if old := t.accessSaved.Load(); old == nil || index > old.index {
+		t.accessSaved.Store(&accessSaved{index, omitted})
 		t.announce()
 	}
+}
+
+// SetAccessFailed says that an attempt to save those changes up to an index has failed.
+func (t *Tenure) SetAccessFailed(index uint64) {
+	t.accessFailed.Store(index)
+	t.announce()
+}
+
+// accessResult reports whether the reserve has a transaction that was applied by an index, and whether that is known yet.
+func (t *Tenure) accessResult(txn *meta.Txn, index uint64) (saved, known bool) {
+	if last := t.accessSaved.Load(); last != nil && last.index >= index {
+		return !slices.ContainsFunc(txn.Puts, func(p meta.Put) bool { return last.omitted[string(p.Key)] }), true
+	}
+	return false, t.accessFailed.Load() >= index
 }
 
 // accessSpace is how many bytes the record of those rows has, and may have.
@@ -244,14 +269,11 @@ func (t *Tenure) usesReserve(opts meta.Options, txn *meta.Txn) bool {
 	return t != nil && t.Mode() == JournalFull && t.r.shard == 0 && opts.Import.IsZero() && writesAccess(txn)
 }
 
-// fitsReserve reports whether the reserve has space for a transaction. Its second half is for removals.
-func (t *Tenure) fitsReserve(opts meta.Options, txn *meta.Txn) bool {
+// fitsReserve reports whether the first half of the reserve has space for the running calls. The rest is for removals.
+func (t *Tenure) fitsReserve() bool {
+	pending := int(t.accessPending.Load()) // first, because a call ends only when the space counts it
 	space := t.accessSpace.Load()
-	if space == nil { // the session is about to tell
-		return true
-	}
-	used := space.used + accessBytes(txn)
-	return used <= space.limit/2 || used <= space.limit && removes(opts, txn)
+	return space == nil || space.used+pending <= space.limit/2
 }
 
 // SetMode says whether responses wait from now on.
@@ -352,11 +374,11 @@ func (h *Host) admit(opts meta.Options, r *replica, txn *meta.Txn) error {
 	if t != nil && t.Mode() == JournalReadOnly && h.synchronous(opts, r) && writesCovered(txn) {
 		return ashlar.E("meta: commit", r.String(), ashlar.Unavailable, errJournalReadOnly)
 	}
-	if t.usesReserve(opts, txn) && !t.fitsReserve(opts, txn) {
-		return ashlar.E("meta: commit", r.String(), ashlar.Full, errReserveFull)
-	}
-	if removes(opts, txn) {
+	if removes(opts, txn) { // also beyond the reserve: see committed
 		return nil
+	}
+	if t.usesReserve(opts, txn) && !t.fitsReserve() {
+		return ashlar.E("meta: commit", r.String(), ashlar.Full, errReserveFull)
 	}
 	if t != nil && t.Mode() == JournalFull && h.synchronous(opts, r) && writesCovered(txn) {
 		return ashlar.E("meta: commit", r.String(), ashlar.Full, errJournalFull)
@@ -383,7 +405,7 @@ func (h *Host) journaled(ctx context.Context, opts meta.Options, r *replica, ind
 }
 
 // committed returns the outcome of a transaction, after waiting for the journal if the call must. A failed
-// condition waits too, because it shows a row.
+// condition waits too, because it shows a row. A change of access that full disks do not save returns meta.Unsaved.
 func (h *Host) committed(ctx context.Context, opts meta.Options, r *replica, t *Tenure, txn *meta.Txn, outcome error) error {
 	synchronous := h.synchronous(opts, r) || t.beginsJournal(opts)
 	if !synchronous && !t.usesReserve(opts, txn) || !writesCovered(txn) {
@@ -395,16 +417,24 @@ func (h *Host) committed(ctx context.Context, opts meta.Options, r *replica, t *
 	if t == nil {
 		return r.notLeader()
 	}
-	var access uint64
-	if writesAccess(txn) {
-		access = t.AccessChanged()
-	}
+	access, unsaved := t.AccessChanged(), false
 	exempt := func(mode JournalMode) bool {
-		return mode == JournalOff && !opts.Journaled ||
-			mode == JournalFull && (!synchronous || removes(opts, txn)) && t.accessSaved.Load() >= access
+		if mode != JournalFull {
+			return mode == JournalOff && !opts.Journaled
+		}
+		bypasses := !synchronous || removes(opts, txn)
+		if t.r.shard != 0 || !writesAccess(txn) {
+			return bypasses
+		}
+		saved, known := t.accessResult(txn, access)
+		unsaved = known && !(saved && bypasses)
+		return known
 	}
 	if err := t.await(ctx, t.Changed(), exempt); err != nil {
 		return err
+	}
+	if unsaved && outcome == nil {
+		return meta.Unsaved(r.String())
 	}
 	return outcome
 }

@@ -3,6 +3,8 @@ package replica
 import (
 	"context"
 	"errors"
+	"math"
+	"runtime"
 	"testing"
 	"testing/synctest"
 
@@ -130,9 +132,42 @@ func TestAChangeOfAccessWaitsForTheReserveOfFullDisks(t *testing.T) {
 			t.Errorf("in the second half of the reserve, a removal returns %v and an addition %v", removal, addition)
 		}
 		h.tenure.SetAccessSpace(1000, 1000)
-		if access, object := commit(true, "Bk"), commit(true, "o"); !errors.Is(access, errReserveFull) || object != nil {
+		if access, object := commit(true, "Bk"), commit(true, "o"); access != errWaits || object != nil {
 			t.Errorf("without a reserve, removing access returns %v and removing an object %v", access, object)
 		}
+		h.tenure.SetAccessFailed(math.MaxUint64)
+		if err := commit(true, "iunsaved"); !meta.IsUnsaved(err) || h.get("iunsaved") != nil {
+			t.Errorf("a removal that is not saved returns %v, and its row %v", err, h.get("iunsaved"))
+		}
+		stale := simplePut("ik", "v")
+		stale.Conds = []meta.Cond{{Key: []byte("ik"), Kind: meta.CondAbsent}}
+		err := h.call(func(ctx context.Context) error {
+			return meta.Bind(h.Host, meta.Options{Removal: true}).Commit(ctx, 0, stale)
+		})
+		if _, rejected := errors.AsType[*meta.ConditionError](err); !rejected {
+			t.Errorf("a removal whose condition fails returns %v", err)
+		}
+	}
+}
+
+func TestRunningCallsCountAgainstTheReserve(t *testing.T) {
+	h := newStepped(t, 3, 3).withJournal().begin()
+	h.tenure.SetMode(JournalFull)
+	h.tenure.SetAccessSpace(0, 3*accessBytes(simplePut("i1", "v")))
+	ctx, cancel := context.WithCancel(t.Context())
+	first := make(chan error)
+	go func() { first <- h.Commit(ctx, 0, simplePut("i1", "v")) }()
+	for !signalled(h.tenure.Waiters()) {
+		h.c.settle()
+		runtime.Gosched()
+	}
+	if err := h.commit(simplePut("i2", "v")); !errors.Is(err, errReserveFull) {
+		t.Errorf("beside a running call: %v", err)
+	}
+	cancel()
+	<-first
+	if err := h.commit(simplePut("i2", "v")); err != errWaits {
+		t.Errorf("after that call: %v", err)
 	}
 }
 

@@ -352,14 +352,14 @@ func (d *Directory) commit(ctx context.Context, options commitOptions, txn *meta
 			return unknown
 		}
 		err := d.tryCommit(ctx, options, txn)
-		if err == nil {
-			return nil
+		if err == nil || meta.IsUnsaved(err) {
+			return err
 		}
 		if ashlar.Is(err, ashlar.Unavailable) {
 			unknown = err
 		}
 		var refused *meta.ConditionError
-		if errors.As(err, &refused) || ashlar.Is(err, ashlar.Invalid) || !pause(ctx, n) {
+		if errors.As(err, &refused) || ashlar.Is(err, ashlar.Invalid) || ashlar.Is(err, ashlar.Full) || !pause(ctx, n) {
 			return cmp.Or(unknown, err)
 		}
 	}

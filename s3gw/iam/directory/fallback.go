@@ -98,7 +98,7 @@ func (d *Directory) createFallback(ctx context.Context) (id string, err error) {
 	id, key := rand.Text()[:12], sse.NewKey()
 	wrapped, err := wrap(key, id, d.RootSecret())
 	if err == nil {
-		err = d.storeFallback(ctx, id, key, wrapped)
+		err = meta.IgnoreUnsaved(d.storeFallback(ctx, id, key, wrapped))
 	}
 	if err == nil {
 		d.fallback.keys.Store(id, key)

@@ -266,6 +266,7 @@ func (m *Mirror) Put(ctx context.Context, session uint64, states []*RowState) (f
 			}
 			return nil
 		})
+		err = meta.IgnoreUnsaved(err) // the primary would repeat these rows, and never send later revocations
 	}
 	return failed, err
 }

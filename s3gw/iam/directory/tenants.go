@@ -213,7 +213,7 @@ func (d *Directory) DeleteTenant(ctx context.Context, name string, checkEmpty fu
 		t.State, t.RootKeys = Tenant_DELETING, nil
 		return checkEmpty(ch.ctx, account.CanonicalOf(t.Id))
 	})
-	if err != nil {
+	if meta.IgnoreUnsaved(err) != nil {
 		return nil, err
 	}
 	if err := d.purgeAll(ctx, options, t.Account(), func(*change) error { return nil }); err != nil {
@@ -265,6 +265,7 @@ func (d *Directory) purge(ctx context.Context, options commitOptions, a *iam.Acc
 			}
 			return err
 		})
+		err = meta.IgnoreUnsaved(err)
 	}
 	return err
 }

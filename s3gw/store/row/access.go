@@ -12,9 +12,12 @@ import (
 // AccessKey is the key of the copy of a bucket's access settings.
 func AccessKey(bucketID []byte) []byte { return append([]byte{KindAccess}, bucketID...) }
 
-func decidesAccess(s *Setting) bool {
-	return slices.Contains([]string{"acl", "ownership", "policy", "public-access-block", "tenant-policy"}, s.Name)
+// DecidesAccess reports whether the setting with a name is among them.
+func DecidesAccess(setting string) bool {
+	return slices.Contains([]string{"acl", "ownership", "policy", "public-access-block", "tenant-policy"}, setting)
 }
+
+func decidesAccess(s *Setting) bool { return DecidesAccess(s.Name) }
 
 // AccessOf returns a record that has only those settings of rec that decide who has access.
 func AccessOf(rec *Bucket) *Bucket {

@@ -18,22 +18,42 @@ import (
 // dropAccessMax bounds how long the deletion of a bucket waits for that of the copy.
 const dropAccessMax = time.Second
 
-// copyAccess lets txn write the copy, if it changes those settings.
-func (c *Catalog) copyAccess(txn *meta.Txn, before, after *row.Bucket) error {
-	access := row.AccessOf(after)
-	if proto.Equal(access, row.AccessOf(before)) || !c.DB.NewestMap().Supports(topology.Level7) {
+// ChangeSetting stores what fn makes of a setting. fn may run again.
+func (c *Catalog) ChangeSetting(ctx context.Context, name, setting string, fn func(*Bucket) ([]byte, error)) error {
+	return c.ChangeAnd(ctx, name, func(b *Bucket, rec *row.Bucket, txn *meta.Txn) error {
+		value, err := fn(b)
+		if err == nil {
+			err = PutSetting(rec, setting, value)
+		}
+		if err != nil || !row.DecidesAccess(setting) || changesAccess(b.Row, rec) {
+			return err
+		}
+		return c.copyAccess(txn, rec) // the request may repeat one that took effect, but was not saved
+	})
+}
+
+func changesAccess(before, after *row.Bucket) bool {
+	return !proto.Equal(row.AccessOf(before), row.AccessOf(after))
+}
+
+// copyAccess lets txn write the copy.
+func (c *Catalog) copyAccess(txn *meta.Txn, rec *row.Bucket) error {
+	if !c.DB.NewestMap().Supports(topology.Level7) {
 		return nil
 	}
-	value, err := row.Encode(access)
-	txn.Puts = append(txn.Puts, meta.Put{Key: row.AccessKey(after.Id), Value: value})
+	value, err := row.Encode(row.AccessOf(rec))
+	txn.Puts = append(txn.Puts, meta.Put{Key: row.AccessKey(rec.Id), Value: value})
 	return err
 }
 
-// dropAccess deletes the copy of a bucket that is gone. An error leaves it behind. That is intended on full disks,
-// which reject the call: a recovery would bring the bucket back, and need the copy.
-func (c *Catalog) dropAccess(ctx context.Context, key []byte) {
+// dropAccess deletes the copy of a bucket that is gone, once the journal has that deletion. Until then, a recovery
+// would bring the bucket back, and need the copy. So full disks leave it behind, as any error does.
+func (c *Catalog) dropAccess(ctx context.Context, b *Bucket) {
 	ctx, cancel := context.WithTimeout(ctx, dropAccessMax)
 	defer cancel()
-	txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Deletes: [][]byte{key}}
-	_ = meta.Bind(c.DB.Meta, meta.Options{Journaled: true}).Commit(ctx, metadb.DirectoryShard, txn)
+	// Not through c.DB, whose reads for a removal do not wait for a full journal.
+	_, err := meta.Bind(c.DB.Meta, meta.Options{Journaled: true}).Get(ctx, metadb.DirectoryShard, row.BucketKey(b.Name))
+	if err == nil || ashlar.Is(err, ashlar.NotFound) {
+		_ = c.DB.Commit(ctx, metadb.DirectoryShard, &meta.Txn{Deletes: [][]byte{row.AccessKey(b.ID[:])}})
+	}
 }

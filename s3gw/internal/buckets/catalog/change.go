@@ -58,8 +58,10 @@ func (c *Catalog) ChangeAs(ctx context.Context, pass writegate.Pass, name string
 		txn.Puts = append(txn.Puts, meta.Put{Key: key, Value: value})
 		c.Index.Update(txn, key, TermsOf(b.Row), TermsOf(rec))
 		noteCompressionChange(txn, b.Row, rec)
-		if err := c.copyAccess(txn, b.Row, rec); err != nil {
-			return err
+		if changesAccess(b.Row, rec) {
+			if err := c.copyAccess(txn, rec); err != nil {
+				return err
+			}
 		}
 		err = c.Commit(ctx, pass, b, txn)
 		c.Forget(name)

@@ -294,7 +294,7 @@ func (c *Catalog) dropBucket(ctx context.Context, b *Bucket) error {
 		c.Dropped(b)
 	}
 	if access != nil {
-		c.dropAccess(ctx, access.Key)
+		c.dropAccess(ctx, b)
 	}
 	for _, pt := range b.Partitions() {
 		if pt.GuardID != 0 { // an error leaves a few bytes behind

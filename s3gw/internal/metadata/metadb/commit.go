@@ -32,7 +32,7 @@ func (e *UnknownError) Unwrap() []error {
 
 // Commit applies the transaction. It gives it a fresh request id and repeats
 // it under that id until the outcome is known or the deadline passes. It
-// returns nil, a *meta.ConditionError, another error when nothing was applied,
+// returns nil, meta.Unsaved, a *meta.ConditionError, another error when nothing was applied,
 // or an *UnknownError. After an attempt without an outcome, only the response
 // that the shard remembers is certain, and a recovery forgets those. A caller
 // that goes away does not stop it: half of the work is done by then, and an
@@ -89,7 +89,7 @@ func (db *DB) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) e
 		if rejected && unknown && (db.NewestMap().RecoveredSince(began, shard) || db.mayHaveWritten(ctx, shard, txn)) {
 			return &UnknownError{errRepeatFailed}
 		}
-		if err == nil || rejected {
+		if err == nil || rejected || meta.IsUnsaved(err) {
 			return err
 		}
 		switch ashlar.KindOf(err) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"ashlar/daemon/meta"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/s3"
 )
@@ -50,12 +51,16 @@ func updateGroupMembers(c *call) (any, error) {
 	case len(members) == 0:
 		return nil, c.removeGroup(g)
 	}
+	var unsaved error
 	for _, p := range members {
-		if err := c.Directory.Leave(c.ctx, c.account, p.name, g.name); err != nil && !is(err, s3.NoSuchEntity) {
+		err := c.Directory.Leave(c.ctx, c.account, p.name, g.name)
+		if meta.IsUnsaved(err) { // the others must lose their access too
+			unsaved = err
+		} else if err != nil && !is(err, s3.NoSuchEntity) {
 			return nil, err
 		}
 	}
-	return nil, nil
+	return nil, unsaved
 }
 
 func (c *call) existingUsers(names []string) (users []*principal, err error) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"ashlar/daemon/meta"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/minioapi"
 	"ashlar/s3gw/s3"
@@ -188,7 +189,7 @@ func removeUser(c *call) (any, error) {
 		return nil, err
 	}
 	for _, id := range p.row.Keys {
-		if err := c.Directory.DeleteKey(c.ctx, c.account, p.name, id); err != nil && !is(err, s3.NoSuchEntity) {
+		if err := c.Directory.DeleteKey(c.ctx, c.account, p.name, id); meta.IgnoreUnsaved(err) != nil && !is(err, s3.NoSuchEntity) {
 			return nil, err
 		}
 	}

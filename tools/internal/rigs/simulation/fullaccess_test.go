@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"ashlar"
 	"ashlar/daemon/client"
 	"ashlar/daemon/meta"
 	"ashlar/placement/health"
@@ -74,6 +73,45 @@ func TestABucketPolicyThatIsDeletedOnFullDisksStaysDeleted(t *testing.T) {
 	})
 }
 
+func TestARepeatedChangeOfABucketsAccessIsNotAcknowledgedUnsaved(t *testing.T) {
+	onOneAndThreeHosts(t, func(h *histories) {
+		must(h.s3.PutSetting(h.ctx, bucket, "policy", make([]byte, 20_000))) // it exceeds the reserve
+		h.wait(health.JournalLagMax)
+		h.cram(1)
+		removing := h.s3.With(store.CallOptions{Removal: true})
+		must(removing.PutSetting(h.ctx, bucket, "cors", nil)) // the journal learns that it is full
+		h.wait(health.JournalLagMax)
+		for attempt := range 2 {
+			err := removing.PutSetting(h.ctx, bucket, "public-access-block", []byte("all"))
+			if got, _ := h.s3.Setting(h.ctx, bucket, "public-access-block"); !meta.IsUnsaved(err) || string(got) != "all" {
+				h.t.Errorf("attempt %d returns %v, and the setting is %q", attempt, err, got)
+			}
+		}
+		must(removing.PutSetting(h.ctx, bucket, "policy", nil))
+		h.recoverFromFullDisks()
+		if got, err := h.s3.Setting(h.ctx, bucket, "public-access-block"); string(got) != "all" {
+			h.t.Errorf("after a recovery, the setting is %q: %v", got, err)
+		}
+	})
+}
+
+// With three replicas, the deletion is acknowledged before the journal learns that it is full.
+func TestTheCopyOfABucketsAccessStaysUntilTheJournalHasItsDeletion(t *testing.T) {
+	onOneAndThreeHosts(t, func(h *histories) {
+		must(h.s3.CreateBucket(h.ctx, account, "deleted", ""))
+		must(h.s3.PutSetting(h.ctx, "deleted", "policy", []byte("public")))
+		h.wait(health.JournalLagMax)
+		h.cram(1)
+		must(h.s3.With(store.CallOptions{Removal: true}).PutSetting(h.ctx, "deleted", "policy", nil))
+		must(h.s3.DeleteBucket(h.ctx, "deleted"))
+		h.wait(health.JournalLagMax)
+		h.recoverFromFullDisks()
+		if got, err := h.s3.Setting(h.ctx, "deleted", "policy"); err != nil || got != nil {
+			h.t.Errorf("the bucket comes back with the policy %q: %v", got, err)
+		}
+	})
+}
+
 func TestFullDisksAcknowledgeOnlyTheRevocationsThatTheySave(t *testing.T) {
 	onOneAndThreeHosts(t, func(h *histories) {
 		accounts, err := iam.NewStatic(iam.KeyConfig{}, nil)
@@ -105,8 +143,11 @@ func TestFullDisksAcknowledgeOnlyTheRevocationsThatTheySave(t *testing.T) {
 				h.wait(health.JournalLagMax) // the journal learns that it is full
 			}
 		}
-		if acknowledged < 10 || !ashlar.Is(err, ashlar.Full) {
+		if acknowledged < 10 || !meta.IsUnsaved(err) {
 			h.t.Errorf("%d deletions were acknowledged, and the last one returned %v", acknowledged, err)
+		}
+		if _, err := users().Lookup(h.ctx, names[acknowledged], ""); !errors.Is(err, sigv4.ErrUnknownKey) {
+			h.t.Errorf("the key whose deletion was not saved: %v", err)
 		}
 		if err := h.delete(h.model.objects[0]); err != nil {
 			h.t.Errorf("an object cannot be deleted: %v", err)
