@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"text/tabwriter"
@@ -146,6 +147,9 @@ func (s server) flood(t *testing.T, number int, k kind) (experience, damage, map
 	d := endWatch()
 	if outcomes[k.want] == 0 {
 		t.Errorf("the flood never had the outcome %s, only %v", k.want, outcomes)
+	}
+	if denied := strconv.Itoa(http.StatusForbidden); k.want != denied && outcomes[denied] > 0 {
+		t.Errorf("the flood was denied: %v", outcomes)
 	}
 	if d.killed+d.down > 0 {
 		t.Errorf("%d services were killed, and %d hosts marked down; the peaks were %v bytes", d.killed, d.down, d.peakBytes)

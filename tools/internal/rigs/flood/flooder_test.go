@@ -14,6 +14,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"net/textproto"
 	"os"
 	"os/exec"
 	"strconv"
@@ -38,10 +39,11 @@ type order struct {
 	Kind, Clients int
 }
 
-// Outcomes are HTTP statuses, and these two.
+// Outcomes are HTTP statuses, and these.
 const (
 	sent   = "sent" // a request's headers
 	broken = "broken"
+	partly = "failed in part"
 )
 
 // startFlood starts a flooder. Arrived is closed once the flood has had the outcome that it is for. End stops
@@ -96,6 +98,9 @@ func runFlooder(text string) error {
 		sum := sha256.Sum256(f.call.Body)
 		f.call.Length, f.call.SHA256 = int64(len(f.call.Body)), sum[:]
 	}
+	if err := f.tryAtFullSpeed(); err != nil {
+		return err
+	}
 	if f.manner != eager {
 		f.arrivedAt = min(o.Clients/2, 2000) // a gateway may accept no more
 	}
@@ -106,6 +111,26 @@ func runFlooder(text string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return json.NewEncoder(os.Stderr).Encode(f.outcomes)
+}
+
+// tryAtFullSpeed shows that a slow upload is one that the gateway accepts. The flood ends before any response.
+func (f *flooder) tryAtFullSpeed() error {
+	if f.manner != sendsSlowly || f.sender == anonymous {
+		return nil
+	}
+	fast := &flooder{kind: f.kind}
+	fast.manner = eager
+	c := f.clientWith(noisy, f.trusted, &net.Dialer{})
+	defer c.HTTP.CloseIdleConnections()
+	resp, err := fast.send(context.Background(), c, "fast")
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return s3client.ErrorOf(resp)
+	}
+	return nil
 }
 
 func (f *flooder) count(outcome string) {
@@ -124,7 +149,10 @@ func (f *flooder) run(n int) {
 		return
 	}
 	c := f.clientWith(cmp.Or(f.sender, noisy), f.trusted, &net.Dialer{})
-	ctx := httptrace.WithClientTrace(context.Background(), &httptrace.ClientTrace{WroteHeaders: func() { f.count(sent) }})
+	ctx := httptrace.WithClientTrace(context.Background(), &httptrace.ClientTrace{
+		WroteHeaders:   func() { f.count(sent) },
+		Got1xxResponse: func(status int, _ textproto.MIMEHeader) error { f.count(strconv.Itoa(status)); return nil },
+	})
 	for i := 0; ; i++ {
 		resp, err := f.send(ctx, c, fmt.Sprint(n, "-", i))
 		if err != nil {
@@ -132,13 +160,25 @@ func (f *flooder) run(n int) {
 			time.Sleep(time.Second) // else the clients' own handshakes would use up the CPU that they share with the server
 			continue
 		}
-		f.count(strconv.Itoa(resp.StatusCode))
+		f.count(f.outcome(resp))
 		if f.manner == readsNothing && resp.StatusCode == http.StatusOK {
 			return
 		}
 		_, _ = io.Copy(io.Discard, resp.Body) // the next request shows a broken connection
 		resp.Body.Close()
 	}
+}
+
+func (f *flooder) outcome(resp *http.Response) string {
+	if f.failedPart != "" && resp.StatusCode == http.StatusOK {
+		body, err := io.ReadAll(resp.Body)
+		if err != nil {
+			return broken
+		} else if bytes.Contains(body, []byte(f.failedPart)) {
+			return partly
+		}
+	}
+	return strconv.Itoa(resp.StatusCode)
 }
 
 func (f *flooder) send(ctx context.Context, c *s3client.Client, number string) (*http.Response, error) {

@@ -45,7 +45,9 @@ type kind struct {
 	clients int
 	// want is an outcome that shows that the flood has reached the code that it is for.
 	want string
-	call s3client.Call
+	// failedPart is in a response with the status 200 if a part of the request has failed.
+	failedPart string
+	call       s3client.Call
 	// zeros is the length of a body that is generated. With numbered, each request has a key of its own.
 	zeros    int64
 	numbered bool
@@ -108,6 +110,9 @@ func kinds() []kind {
 	copying.Header = http.Header{"X-Amz-Copy-Source": {noisy + "/large"}}
 	listing.Query = url.Values{"list-type": {"2"}, "fetch-owner": {"true"}}
 	longQuery.Query = url.Values{"a": strings.Fields(repeated(490, "%056d "))}
+	// Only an accepted upload of this length gets 100 Continue.
+	hugeUpload := on("PUT", "put/")
+	hugeUpload.Header = http.Header{"Expect": {"100-continue"}}
 	keys := "<Delete>" + repeated(1000, "<Object><Key>"+longKey(0)[4:]+"%04d</Key></Object>") + "</Delete>"
 	elements := "<Delete>" + string(bytes.Repeat([]byte("<a/>"), s3.XMLBytesMax/4-5)) + "</Delete>"
 	rules := "<LifecycleConfiguration>" + repeated(1000, "<Rule><Status>Enabled</Status><Filter><Prefix>%d/"+strings.Repeat("p", 900)+
@@ -121,14 +126,14 @@ func kinds() []kind {
 		{name: "small PUTs", clients: 500, want: "200", call: on("PUT", "put/"), zeros: 4 * ashlar.KiB, numbered: true},
 		{name: "PUTs of one key", clients: 500, want: "200", call: on("PUT", "put/one"), zeros: 4 * ashlar.KiB},
 		{name: "PUTs of 8 MiB", clients: 200, want: "200", call: on("PUT", "put/"), zeros: 8 * ashlar.MiB, numbered: true},
-		{name: "PUTs of 5 GiB", clients: 200, want: sent, call: on("PUT", "put/"), zeros: store.PutBytesMax, numbered: true},
+		{name: "PUTs of 5 GiB", clients: 200, want: "100", call: hugeUpload, zeros: store.PutBytesMax, numbered: true},
 		{name: "large GETs", clients: 300, want: "200", call: on("GET", "large")},
 		{name: "copies", clients: 100, want: "200", call: copying, numbered: true},
 		{name: "listings", clients: 2000, want: "200", call: listing},
-		{name: "DeleteObjects", clients: 50, want: "200", call: document("POST", guarded, "delete", keys)},
+		{name: "DeleteObjects", clients: 50, want: "200", failedPart: "<Error>", call: document("POST", guarded, "delete", keys)},
 		{name: "completions", clients: 100, want: "404", call: parts},
 		{name: "lifecycle rules", clients: 50, want: "200", call: document("PUT", guarded, "lifecycle", rules)},
-		{name: "bulk writes", clients: 50, want: sent, call: bulkOf(guarded, bulk.ObjectsMax)},
+		{name: "bulk writes", clients: 50, want: "200", failedPart: `"code"`, call: bulkOf(guarded, bulk.ObjectsMax)},
 		{name: "IAM forms", clients: 500, want: "200", call: iamForm(api.FormBytesMax)},
 		{name: "slow uploads", clients: 4800, want: sent, call: on("PUT", "put/"), zeros: 120 * ashlar.KiB, numbered: true, manner: sendsSlowly},
 		{name: "slow large uploads", clients: 200, want: sent, call: on("PUT", "put/"), zeros: 64 * ashlar.MiB, numbered: true, manner: sendsSlowly},
