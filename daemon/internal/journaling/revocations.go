@@ -6,7 +6,9 @@ package journaling
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -23,15 +25,14 @@ import (
 // revocationsKey is that of the row which lists the records, so that a later session can delete them.
 var revocationsKey = []byte{journal.RowKind, 'r'}
 
-// bulkyBytes is exceeded by a bucket's access settings that still have a policy of some length. Any tenant can make
-// many of those, so they get only the first half of the record.
+// bulkyBytes is exceeded by a bucket's access settings that still have a policy of some length.
 const bulkyBytes = ashlar.KiB
 
 // accessRow is a row that decides access, and that the journal may lack.
 type accessRow struct {
 	encoded []byte // by journal.AppendRow
 	index   uint64 // at or after its last change
-	// listed says that a record has had the row. Later ones must have it too, because they replace that one.
+	// listed says that a record of the session has had the bucket's row. Later ones replace it, so they need the row too.
 	listed bool
 }
 
@@ -41,6 +42,8 @@ type revocationRecord struct {
 	Part    uint32          `json:"part"`
 	// To is the log index of the rows, or the epoch of the map.
 	To uint64 `json:"to"`
+	// Omits is digestOf the rows that the record leaves out.
+	Omits string `json:"omits,omitempty"`
 }
 
 // revocations is what a session knows of the revocation records.
@@ -84,10 +87,10 @@ func (s *session) saveAccess(ctx context.Context) {
 		return
 	}
 	v.tried = changed
-	record, omitted := v.accessRecord(s.layout.changeBytes/2 - header)
+	record, omitted := v.accessRecord(header, s.layout.changeBytes)
 	s.l.SetAccessSpace(header+len(record), s.layout.changeBytes)
 	if err == nil && len(record) > 0 {
-		err = s.writeRevocations(ctx, journal.RevokedAccess, v.read, record)
+		err = s.writeRevocations(ctx, journal.RevokedAccess, v.read, record, omitted)
 	}
 	if err != nil {
 		s.log.Error("journal: the disks are full, and a recovery could undo changes of users and access keys", "error", err)
@@ -133,32 +136,40 @@ func (s *session) readAccess() error {
 	return err
 }
 
-// accessRecord returns the rows as a record. It omits the settings of buckets that are bulky, and would make it
-// longer than bulkyMax.
-func (v *revocations) accessRecord(bulkyMax int) (record []byte, omitted map[string]bool) {
-	optional := func(key string, r accessRow) bool {
-		return !r.listed && key[0] == journal.BucketAccessKind && len(r.encoded) > bulkyBytes
-	}
-	size := 0
-	for key, r := range v.rows {
-		if !optional(key, r) {
-			size += len(r.encoded)
+// accessRecord returns the rows as a record, which may have limit bytes with its header. Any tenant can change
+// many buckets, so their settings are added only up to three quarters of it, and bulky ones up to half.
+func (v *revocations) accessRecord(header, limit int) (record []byte, omitted map[string]bool) {
+	var optional []string
+	for _, key := range slices.Sorted(maps.Keys(v.rows)) {
+		if r := v.rows[key]; r.listed || key[0] != journal.BucketAccessKind {
+			record = append(record, r.encoded...)
+		} else {
+			optional = append(optional, key)
 		}
 	}
+	slices.SortStableFunc(optional, func(a, b string) int { return cmp.Compare(len(v.rows[a].encoded), len(v.rows[b].encoded)) })
 	omitted = map[string]bool{}
-	for _, key := range slices.Sorted(maps.Keys(v.rows)) {
-		r := v.rows[key]
-		if optional(key, r) {
-			if size+len(r.encoded) > bulkyMax {
-				omitted[key] = true
-				continue
-			}
-			size += len(r.encoded)
+	for _, key := range optional {
+		r, share := v.rows[key], limit/4*3
+		if len(r.encoded) > bulkyBytes {
+			share = limit / 2
+		}
+		if header+len(record)+len(r.encoded) > share {
+			omitted[key] = true
+			continue
 		}
 		r.listed = true
 		v.rows[key], record = r, append(record, r.encoded...)
 	}
 	return record, omitted
+}
+
+// digestOf identifies a set of keys. It is empty if the set is.
+func digestOf(keys map[string]bool) string {
+	if len(keys) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", slices.Sorted(maps.Keys(keys)))))
 }
 
 // saveCertificates writes the revoked certificates, if the journal may lack any.
@@ -173,7 +184,7 @@ func (s *session) saveCertificates(ctx context.Context) {
 	}
 	record, err := json.Marshal(m.Revoked)
 	if err == nil {
-		err = s.writeRevocations(ctx, journal.RevokedCertificates, uint64(m.Epoch), record)
+		err = s.writeRevocations(ctx, journal.RevokedCertificates, uint64(m.Epoch), record, nil)
 	}
 	if err != nil {
 		s.log.Error("journal: the disks are full, and a recovery could undo the revocation of a certificate", "error", err)
@@ -183,13 +194,13 @@ func (s *session) saveCertificates(ctx context.Context) {
 }
 
 // writeRevocations makes one attempt to write a record, and then deletes those that it replaces.
-func (s *session) writeRevocations(ctx context.Context, kind journal.Revoked, to uint64, record []byte) error {
+func (s *session) writeRevocations(ctx context.Context, kind journal.Revoked, to uint64, record []byte, omitted map[string]bool) error {
 	v, names := &s.revocations, s.names.keyOf(s.w.cfg.Maps())
 	data := append(make([]byte, journal.RecordAt(names)), record...)
 	if len(data) > s.layout.changeBytes {
 		return fmt.Errorf("the changes exceed %s", ashlar.FormatSize(int64(s.layout.changeBytes)))
 	}
-	r := revocationRecord{kind, s.id, v.next, to}
+	r := revocationRecord{kind, s.id, v.next, to, digestOf(omitted)}
 	v.next++
 	owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: kind.Key(s.id), Part: r.Part}
 	journal.Header{First: true, Last: true, Cluster: s.header.Cluster, To: to, Time: time.Now()}.SealWith(names, owner, data)
@@ -203,8 +214,10 @@ func (s *session) writeRevocations(ctx context.Context, kind journal.Revoked, to
 		if err != nil {
 			return old == r
 		}
-		// A session that does not continue the journal does not know what an earlier one has saved.
-		return old != r && old.Kind == kind && (old.Session == s.id || kind == journal.RevokedCertificates || s.head.usable())
+		// A session that does not continue the journal does not know what an earlier one has saved. One that does may
+		// omit a row that the earlier one has acknowledged, unless both omit the same: so mere restarts add no records.
+		covered := s.head.usable() && (r.Omits == "" || r.Omits == old.Omits)
+		return old != r && old.Kind == kind && (old.Session == s.id || kind == journal.RevokedCertificates || covered)
 	})
 	return err
 }

@@ -137,3 +137,44 @@ func TestRevocationsAreSavedAfterTheLogIsCut(t *testing.T) {
 		}
 	})
 }
+
+func TestManyBucketsLeaveSpaceForOtherRevocations(t *testing.T) {
+	withFullJournal(t, func(r *rig) {
+		for i := range 20 {
+			key := fmt.Sprintf("Bucket%02d", i)
+			err := r.revoke(key, 950)
+			if fits := i < 12; fits && err != nil || !fits && !meta.IsUnsaved(err) || r.recorded(key) != fits {
+				r.Errorf("%s: %v", key, err)
+			}
+		}
+		if err := r.revoke("ikey", 2000); err != nil || !r.recorded("ikey") || !r.recorded("Bucket00") {
+			r.Errorf("the revocation of a key: %v", err)
+		}
+	})
+}
+
+func TestARecordStaysWhileALaterSessionOmitsItsRows(t *testing.T) {
+	withFullJournal(t, func(r *rig) {
+		r.must(r.revoke("BucketSaved", 5000))
+		if err := r.revoke("BucketLate", 4000); !meta.IsUnsaved(err) { // a new session prefers it
+			r.Fatalf("beyond half of the record: %v", err)
+		}
+		var pieces []int
+		for range 3 {
+			r.restart()
+			sleep(time.Minute)
+			if !r.recorded("BucketSaved") || !r.recorded("BucketLate") {
+				r.Fatal("the records lack a row after a restart")
+			}
+			pieces = append(pieces, len(slices.DeleteFunc(r.stored("bypass"), func(p wire.Piece) bool { return !bytes.Contains(p.Data, []byte("Bucket")) })))
+		}
+		if slices.Max(pieces) != pieces[0] {
+			r.Errorf("the pieces of records grow with each restart: %v", pieces)
+		}
+		r.heal()
+		sleep(2 * retryMax)
+		if r.recorded("Bucket") {
+			r.Error("a record stays although the journal has its rows")
+		}
+	})
+}
