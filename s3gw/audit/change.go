@@ -122,11 +122,11 @@ func (c *Change) Commit(ctx context.Context, store meta.Store, shard ashlar.Shar
 	return store.Commit(ctx, shard, txn)
 }
 
-// mark sets done if a commit succeeded, and returns its result.
+// mark sets done if a commit took effect, and returns its result.
 func (c *Change) mark(done *bool, record *meta.Txn, err error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err == nil {
+	if meta.IgnoreUnsaved(err) == nil {
 		*done, c.bytes = true, c.bytes+len(record.Puts[0].Value)
 	}
 	return err
