@@ -75,11 +75,16 @@ func everything(t *testing.T) string {
 type countingStore struct {
 	meta.Store
 	commits atomic.Int64
+	unsaved atomic.Bool // commits take effect, but full disks do not save them
 }
 
 func (s *countingStore) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
 	s.commits.Add(1)
-	return s.Store.Commit(ctx, shard, txn)
+	err := s.Store.Commit(ctx, shard, txn)
+	if err == nil && s.unsaved.Load() {
+		return meta.Unsaved("shard 0")
+	}
+	return err
 }
 
 // site is a real gateway over metadata in memory. It replicates to itself.

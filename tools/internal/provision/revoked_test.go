@@ -71,3 +71,20 @@ func TestAFileCanDisableAndMoveItsKey(t *testing.T) {
 	_, err := load(t, "{users: {eve: {"+has+"}}}}").Apply(t.Context(), s.Cluster)
 	wantError(t, err, "stays revoked")
 }
+
+func TestAChangeThatIsNotSavedHoldsUpNoRevocation(t *testing.T) {
+	s := newSite(t)
+	s.apply(load(t, `{buckets: {own: {policy: public-read}, pub: {policy: public-read}}, users: {
+  ann: {buckets: {own: read}, keys: [{id: ann1, secret-env: KEY}, {id: ann2, secret-env: KEY}]},
+  bob: {buckets: {own: read}, keys: {id: bob, secret-env: KEY}}}}`))
+	f := load(t, "{buckets: {own: {policy: {}}, pub: {policy: {}}}, users: {ann: {remove: true}, bob: {remove: true}}}")
+	s.meta.unsaved.Store(true)
+	result, err := f.Apply(t.Context(), s.Cluster)
+	s.meta.unsaved.Store(false)
+	if codeOf(err) != "ChangeNotSaved" || Transient(err) || len(result.Changes) != 4 {
+		t.Errorf("got %v, after these changes:\n%s", err, lines(result))
+	}
+	if left := s.apply(f); left != "" {
+		t.Errorf("these changes were left out:\n%s", left)
+	}
+}

@@ -1,11 +1,14 @@
 package iamsync
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+
+	"ashlar/s3gw/s3client"
 )
 
 // Phase orders the steps. Configuring, Connecting and Replicating are for a caller's own steps, on buckets.
@@ -91,8 +94,29 @@ type Step struct {
 	requests []request
 }
 
-// Do sends the step's requests, and stops at the first that fails.
-func (p *Plan) Do(ctx context.Context, s Step) error {
+// Unsaved remembers that full disks have not saved a change. That change is in effect, and must not hold up later
+// revocations, so a run reports it only at its end.
+type Unsaved struct{ first error }
+
+// Keep returns err, unless that is about such a change.
+func (u *Unsaved) Keep(err error) error {
+	if cmp.Or(CodeOf(err), s3client.CodeOf(err)) != "ChangeNotSaved" {
+		return err
+	}
+	u.first = cmp.Or(u.first, err)
+	return nil
+}
+
+// Join adds what Keep has kept to the result of a run.
+func (u *Unsaved) Join(err error) error {
+	if u.first == nil {
+		return err
+	}
+	return errors.Join(err, fmt.Errorf("at least one change is not saved: %w", u.first))
+}
+
+// Do sends the step's requests, and stops at the first that takes no effect.
+func (p *Plan) Do(ctx context.Context, s Step, unsaved *Unsaved) error {
 	if s.Phase == RemovingGroups { // a member who has joined since the planning must keep the group's denials
 		members, err := p.account.Members(ctx, s.Name)
 		if len(members) > 0 {
@@ -102,7 +126,7 @@ func (p *Plan) Do(ctx context.Context, s Step) error {
 		}
 	}
 	for _, r := range s.requests {
-		if err := p.send(ctx, r); err != nil {
+		if err := unsaved.Keep(p.send(ctx, r)); err != nil {
 			return err
 		}
 	}
@@ -157,6 +181,7 @@ func (p *Plan) arnOf(policy string) string {
 // problems, it leaves out that entity and those that depend on it, so a suspended user stays
 // suspended. It stops only if it cannot mark or revoke something.
 func (p *Plan) Run(ctx context.Context, report func(Problem)) error {
+	var unsaved Unsaved
 	failed := map[Subject]bool{}
 	for _, problem := range p.Problems {
 		failed[Subject{Ref: problem.Ref, KeyID: problem.KeyID}] = true
@@ -164,8 +189,8 @@ func (p *Plan) Run(ctx context.Context, report func(Problem)) error {
 	for _, s := range p.Steps {
 		entity, subject := Subject{Ref: s.Ref}, Subject{Ref: s.Ref, KeyID: s.KeyID}
 		if s.Phase <= Revoking {
-			if err := p.Do(ctx, s); err != nil {
-				return fmt.Errorf("%s: %w", s.Kind.Item(s.Name), err)
+			if err := p.Do(ctx, s, &unsaved); err != nil {
+				return unsaved.Join(fmt.Errorf("%s: %w", s.Kind.Item(s.Name), err))
 			}
 			continue
 		}
@@ -177,15 +202,15 @@ func (p *Plan) Run(ctx context.Context, report func(Problem)) error {
 			need := p.needs[s.Ref][at]
 			subject, err = entity, fmt.Errorf("its %s has failed", need.Kind.Item(need.Name))
 		} else {
-			err = p.Do(ctx, s)
+			err = p.Do(ctx, s, &unsaved)
 		}
 		if ctx.Err() != nil {
-			return ctx.Err()
+			return unsaved.Join(ctx.Err())
 		}
 		if err != nil {
 			failed[subject] = true
 			report(Problem{subject, err})
 		}
 	}
-	return nil
+	return unsaved.Join(nil)
 }
