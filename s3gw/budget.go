@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/fairshare"
 	"ashlar/s3gw/bulk"
 	"ashlar/s3gw/iam"
-	"ashlar/s3gw/internal/limits/fairshare"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/fairshare"
 	"ashlar/s3gw/bulk"
-	"ashlar/s3gw/internal/limits/fairshare"
 )
 
 // useUpMemory gives the server a budget of which nothing is left, and for which nobody waits.

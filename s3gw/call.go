@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"ashlar/daemon/wire"
+	"ashlar/internal/fairshare"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/api"
-	"ashlar/s3gw/internal/limits/fairshare"
 	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/internal/minio/minioadmin"
 	"ashlar/s3gw/peer"

@@ -5,8 +5,8 @@ import (
 	"net"
 
 	"ashlar"
+	"ashlar/internal/fairshare"
 	"ashlar/s3gw/internal/https/tlsgather"
-	"ashlar/s3gw/internal/limits/fairshare"
 )
 
 // A connection counts for the sender of its latest request, and before that for its address.

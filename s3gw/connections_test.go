@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/internal/fairshare"
 	"ashlar/s3gw/iam/api"
-	"ashlar/s3gw/internal/limits/fairshare"
 	"ashlar/s3gw/peer"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/internal/fairshare"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/https/tlsgather"
-	"ashlar/s3gw/internal/limits/fairshare"
 	"ashlar/s3gw/internal/reports/accesslog"
 	ring "ashlar/s3gw/keyring"
 	"ashlar/s3gw/ready"

@@ -85,6 +85,7 @@ import (
 
 	"ashlar"
 	hosts "ashlar/daemon/client"
+	"ashlar/internal/fairshare"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/console"
@@ -94,7 +95,6 @@ import (
 	"ashlar/s3gw/internal/audit/auditlog"
 	"ashlar/s3gw/internal/auth/signon"
 	"ashlar/s3gw/internal/https/tlsgather"
-	"ashlar/s3gw/internal/limits/fairshare"
 	"ashlar/s3gw/internal/limits/ratelimit"
 	"ashlar/s3gw/internal/reports/accesslog"
 	"ashlar/s3gw/internal/reports/delivery"

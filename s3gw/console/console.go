@@ -30,9 +30,8 @@ import (
 	"net/http"
 	"time"
 
-	"golang.org/x/net/netutil"
-
 	"ashlar"
+	"ashlar/internal/fairshare"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
@@ -272,7 +271,7 @@ func (c *Console) Serve(ctx context.Context, ln net.Listener, secure *tls.Config
 	if c.Gateway != nil {
 		connections = userConnectionsMax
 	}
-	ln = c.Proxies.Listen(netutil.LimitListener(ln, connections), headerTimeout)
+	ln = c.Proxies.Listen(ln, headerTimeout)
 	if secure != nil {
 		ln = tls.NewListener(ln, secure) // outermost, because the server checks for TLS by the type of the connection
 	}
@@ -282,6 +281,7 @@ func (c *Console) Serve(ctx context.Context, ln net.Listener, secure *tls.Config
 		Handler: c, ReadHeaderTimeout: headerTimeout, ReadTimeout: responseTimeout, WriteTimeout: responseTimeout, IdleTimeout: responseTimeout,
 		MaxHeaderBytes: headerBytesMax, Protocols: &protocols, ConnContext: peer.WithConn, ErrorLog: slog.NewLogLogger(c.Log.Handler(), slog.LevelDebug),
 	}
+	fairshare.Guard(srv, connections)
 	defer context.AfterFunc(ctx, func() { srv.Close() })()
 	if err := srv.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
 		return err

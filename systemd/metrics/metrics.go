@@ -24,6 +24,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"ashlar/internal/fairshare"
 )
 
 const (
@@ -31,6 +33,8 @@ const (
 	timeout = 10 * time.Second
 	// requestsMax bounds the concurrent requests for metrics.
 	requestsMax = 4
+	// connectionsMax bounds the memory that strangers can occupy.
+	connectionsMax = 256
 )
 
 // Serve serves requests on ln, which it owns, until end is called. Healthy may be nil: the
@@ -50,6 +54,7 @@ func Serve(ln net.Listener, from prometheus.Gatherer, healthy func() bool, log *
 		}),
 		ReadTimeout: timeout, WriteTimeout: timeout, IdleTimeout: time.Minute, MaxHeaderBytes: 64 << 10,
 	}
+	fairshare.Guard(srv, connectionsMax)
 	ended := make(chan struct{})
 	go func() { // ends with Close
 		defer close(ended)

@@ -3,7 +3,6 @@
 //   - quotas enforces the quotas of buckets.
 //   - usage counts the storage and traffic of accounts, and enforces their quotas.
 //   - ratelimit limits requests and bytes per second.
-//   - fairshare divides memory and connections among accounts and users.
 //   - boundedmap limits the memory of the gateway's caches.
 //
 // Quotas hold for the whole cluster, whereas each gateway applies the other limits by itself.

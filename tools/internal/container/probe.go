@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar"
+	"ashlar/internal/fairshare"
 	"ashlar/internal/lateaddr"
 	"ashlar/placement/client"
 	"ashlar/placement/wire"
@@ -26,6 +27,8 @@ const (
 	waitRepeat = time.Minute
 	// spareCallsMax are the questions that the placement leader evaluates at once for a container.
 	spareCallsMax = 8
+	// probeConnectionsMax bounds the memory that strangers can occupy.
+	probeConnectionsMax = 256
 	// majorityPatience keeps one lost response from releasing a rolling update.
 	majorityPatience = 5 * time.Second
 )
@@ -33,6 +36,7 @@ const (
 // serveHTTP serves until the services have stopped.
 func (c *container) serveHTTP(ln net.Listener, handler http.HandlerFunc) {
 	server := &http.Server{Handler: handler, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 8 * ashlar.KiB, ConnContext: wire.ConnContext}
+	fairshare.Guard(server, probeConnectionsMax)
 	c.servers = append(c.servers, server)
 	go server.Serve(ln) // a failure fails the probes
 }
