@@ -159,6 +159,7 @@ func TestARecordStaysWhileALaterSessionOmitsItsRows(t *testing.T) {
 		if err := r.revoke("BucketLate", 4000); !meta.IsUnsaved(err) { // a new session prefers it
 			r.Fatalf("beyond half of the record: %v", err)
 		}
+		sleep(sec) // a restart would leave the deletion of the first record to the orphan search
 		var pieces []int
 		for range 3 {
 			r.restart()
