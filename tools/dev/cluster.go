@@ -442,7 +442,11 @@ func (c *Cluster) Fault(ctx context.Context, verb, name string) error {
 func (c *base) applyFault(ctx context.Context, faultHost func(context.Context, string, hostSpec) error, verb, name string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
+	bound := noticeTimeout
+	if verb == ReviveHost { // after a kill, its disks are searched for their last writes
+		bound = startTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, bound)
 	defer cancel()
 	switch verb {
 	case KillHost, ReviveHost:
