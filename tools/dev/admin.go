@@ -214,7 +214,7 @@ func (r *Remote) Status(ctx context.Context) (health.Status, error) {
 
 // Fault applies one of Verbs.
 func (r *Remote) Fault(ctx context.Context, verb, name string) error {
-	_, err := r.post(ctx, 2*adminTimeout, "/v1/fault", fault{verb, name})
+	_, err := r.post(ctx, startTimeout+adminTimeout, "/v1/fault", fault{verb, name})
 	return err
 }
 
