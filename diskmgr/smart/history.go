@@ -98,7 +98,7 @@ func (h *history) observe(f *Facts) {
 }
 
 // RepeatWarnings writes to dir the last facts of each disk that had a concern. Call it before the disks are
-// asked, so that the warning of one that no longer responds neither expires nor ends with a reboot.
+// asked, so that the warning of one that does not respond neither expires nor ends with a reboot.
 func RepeatWarnings(stateDir, dir string, now time.Time) error {
 	entries, err := os.ReadDir(historyDir(stateDir))
 	if errors.Is(err, os.ErrNotExist) {

@@ -46,8 +46,8 @@ func (c *Catalog) copyAccess(txn *meta.Txn, rec *row.Bucket) error {
 	return err
 }
 
-// dropAccess deletes the copy of a bucket that is gone, once the journal has that deletion. Until then, a recovery
-// would bring the bucket back, and need the copy. So full disks leave it behind, as any error does.
+// dropAccess deletes the copy of a bucket that is gone, if the journal has that deletion. Otherwise a recovery
+// brings the bucket back, and needs the copy. So full disks leave it behind, as any error does.
 func (c *Catalog) dropAccess(ctx context.Context, b *Bucket) {
 	ctx, cancel := context.WithTimeout(ctx, dropAccessMax)
 	defer cancel()
