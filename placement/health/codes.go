@@ -73,6 +73,7 @@ const (
 	JobFailing    = "JOB_FAILING"
 	CheckStalled  = "CHECK_STALLED"
 	TrashBehind   = "TRASH_BEHIND"
+	RepairStalled = "REPAIR_STALLED"
 
 	ShardsMissing     = "SHARDS_MISSING"
 	KeyringMismatch   = "KEYRING_MISMATCH"
@@ -138,6 +139,7 @@ func Names() []string {
 		DiskSmartCode,
 		GroupsNoDisk,
 		MovesStalled,
+		RepairStalled,
 		CheckStalled,
 		SplitStalled,
 		JobFailing,
@@ -221,6 +223,7 @@ func raise(walked *WalkedMap, f Facts, t *seats, st *Status, shared sharing, lin
 	r.certificates()
 	r.disks()
 	r.moves()
+	r.unrepaired()
 	r.smart()
 	if st.Verdict != IsFull {
 		r.room()

@@ -40,7 +40,7 @@ func each[T any](r *raiser, code string, all []T, raise func(T)) {
 // more counts those of n subjects that got no line of their own, and reports whether there are any.
 func (r *raiser) more(code string, n int, noun string) bool {
 	if n > r.linesMax {
-		r.add(code, "", "ashlar status --json", "… and %s more.", plural(n-r.linesMax, noun))
+		r.add(code, "", showMore, "… and %s more.", plural(n-r.linesMax, noun))
 	}
 	return n > r.linesMax
 }

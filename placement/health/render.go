@@ -34,6 +34,9 @@ func (st Status) Render(w io.Writer) error {
 	if next := st.Next(); next != "" {
 		fmt.Fprintf(&b, "Next:  %s\n", next)
 	}
+	for _, step := range st.Then() {
+		fmt.Fprintf(&b, "Then:  %s\n", step)
+	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }
@@ -127,7 +130,7 @@ func (st Status) Next() string {
 				return st.Codes[i+1+n].Next
 			}
 			return code.Next
-		case code.Severity() == Warning && strings.HasPrefix(code.Next, "wait"): // it must not hide what a person can do
+		case code.Severity() == Warning && code.onlyWaits(): // it must not hide what a person can do
 			waiting = cmp.Or(waiting, code.Next)
 		case !code.Note && code.Next != "":
 			return code.Next

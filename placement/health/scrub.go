@@ -54,6 +54,9 @@ type Scrub struct {
 	// Paused counts the disks whose scrub is paused, and Running those with a pass at full speed.
 	Paused  int `json:"paused,omitempty"`
 	Running int `json:"running,omitempty"`
+	// Settled: no host has a repair queued for the Waiting pieces. They were repaired or deleted, and the
+	// scrub has not read them again yet.
+	Settled bool `json:"no_repair_pending,omitempty"`
 }
 
 // overdue reports whether the oldest byte is a quarter of the period older than
@@ -97,6 +100,7 @@ func scrub(m *topology.Map, f Facts) *Scrub {
 	if s.Disks == 0 {
 		return nil
 	}
+	s.Settled = s.Waiting > 0 && f.RepairPieces == 0
 	return s
 }
 
@@ -115,6 +119,8 @@ func (s *Scrub) String() string {
 		}
 	}
 	switch found := int(s.Repaired + s.Waiting); {
+	case s.Settled:
+		fmt.Fprintf(&b, ", %s found, no repair is pending", plural(found, "latent error"))
 	case s.Waiting > 0:
 		fmt.Fprintf(&b, ", %s found, %d repaired so far", plural(found, "latent error"), s.Repaired)
 	case found > 0:
@@ -166,6 +172,26 @@ func (r *raiser) scrubs() {
 		}
 	}
 	r.more(ScrubOverdue, overdue, "disk")
+}
+
+// unrepaired raises the full disks with damaged pieces. A repair writes the new piece before the damaged one is
+// freed. The scrub learns late of a repair or deletion, so its count alone is no evidence.
+func (r *raiser) unrepaired() {
+	if r.f.RepairPieces == 0 {
+		return
+	}
+	stalled := 0
+	for i, d := range r.m.Disks {
+		facts := r.f.Disks[topology.DiskNum(i)]
+		if facts.Scrub.Waiting == 0 || !facts.Room.full() || d.Drain || !r.m.Live(topology.DiskNum(i)) {
+			continue
+		}
+		if stalled++; stalled <= r.linesMax {
+			r.add(RepairStalled, d.Name, makeRoom, "%s is full, so %s cannot be rewritten on it.",
+				d.Name, plural(int(facts.Scrub.Waiting), "damaged piece"))
+		}
+	}
+	r.more(RepairStalled, stalled, "disk")
 }
 
 const resumeScrub = "ashlar scrub resume"

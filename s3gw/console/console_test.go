@@ -276,7 +276,8 @@ func TestOverviewSaysWhatStatusSays(t *testing.T) {
 		Disks: health.Count{Up: 23, Total: 24}, Hosts: health.Count{Up: 6, Total: 6}, Zones: health.Count{Up: 3, Total: 3},
 		Capacity: health.Capacity{StoredBytes: 1 << 30, UsableBytes: 4 << 30, RawBytes: 6 << 30}, Reads: health.Survival{Disks: 1},
 		Moves: &health.Progress{Rebuilding: []string{"b1/d02"}, Seats: 3, BytesDone: 1 << 20, BytesLeft: 3 << 20, BytesPerSecond: 1 << 20, SecondsLeft: 3},
-		Codes: []health.Code{{Code: health.DiskFailed, Subject: "b1/d02", Summary: "b1/d02 failed.", Next: "journalctl -u ashlar-daemon on b1"}}}
+		Codes: []health.Code{{Code: health.DiskFailed, Subject: "b1/d02", Summary: "b1/d02 failed.", Next: "journalctl -u ashlar-daemon on b1"},
+			{Code: health.NearFull, Summary: "It is nearly full.", Next: "delete objects"}}}
 	var printed strings.Builder
 	if err := f.status.Render(&printed); err != nil {
 		t.Fatal(err)
@@ -284,7 +285,7 @@ func TestOverviewSaysWhatStatusSays(t *testing.T) {
 	page := html.UnescapeString(strings.NewReplacer(`<code class="command">`, "", "</code>", "").Replace(f.page("/")))
 	for line := range strings.Lines(printed.String()) {
 		for _, part := range strings.Split(strings.TrimLeft(line, " !·"), "  ") {
-			if part = strings.TrimSpace(strings.TrimPrefix(part, "Next:")); !strings.Contains(page, part) {
+			if part = strings.TrimSpace(part); !strings.Contains(page, part) {
 				t.Errorf("the page lacks %q", part)
 			}
 		}

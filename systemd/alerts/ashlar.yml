@@ -197,7 +197,7 @@ groups:
             storage class has its own alert, which covers the disks of its large objects.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarfullwithintwoweeks
       - alert: AshlarRepairStalled
-        expr: max without (instance) (ashlar_health{code=~"MOVES_STALLED|CHECK_STALLED|TRASH_BEHIND|GROUPS_NO_DISK|LAYOUT_BROKEN|REPLICAS_NO_HOST|REPLICAS_TOO_FEW",severity="warning"}) > 0
+        expr: max without (instance) (ashlar_health{code=~"MOVES_STALLED|REPAIR_STALLED|CHECK_STALLED|TRASH_BEHIND|GROUPS_NO_DISK|LAYOUT_BROKEN|REPLICAS_NO_HOST|REPLICAS_TOO_FEW",severity="warning"}) > 0
         for: 30m
         labels: {severity: ticket}
         annotations:

@@ -110,6 +110,9 @@ func (r *Report) Render(out io.Writer) error {
 	if next := r.status.Next(); next != "" {
 		details = append(details, "Next:  "+next)
 	}
+	for _, step := range r.status.Then() {
+		details = append(details, "Then:  "+step.String())
+	}
 	for i, line := range details {
 		if i == 0 {
 			w.Line("")
