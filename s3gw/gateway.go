@@ -336,7 +336,6 @@ func (c *Config) RecoverySecret() (string, error) {
 
 func (c *Config) watchSecrets(ctx context.Context, keyring *ring.Live, root iam.KeyConfig, accounts *iam.Static, https *tls.Config, log *slog.Logger) (*rootsecret.Watcher, error) {
 	watched := rootsecret.Config{Keyring: keyring, Accounts: accounts, Root: root, HTTPS: https, Log: log,
-		SealingFile: cmp.Or(c.RecoverySecretFile, c.RootSecretFile),
 		ReadRoot: func() (iam.KeyConfig, error) {
 			root, err := c.rootKey()
 			if err == nil {

@@ -47,7 +47,6 @@ type site struct {
 type testGateway struct {
 	*Live
 	name, path, secret string
-	written            time.Time // when the file of the secret was
 	offDisks           bool
 	vault              *Ring
 	stop               func()
@@ -56,7 +55,7 @@ type testGateway struct {
 func newSite(t *testing.T, text string, gateways int) *site {
 	s := &site{t: t, rows: metatest.NewModel(), m: &topology.Map{Level: topology.Level7, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1)}}
 	for i := range gateways {
-		g := &testGateway{name: fmt.Sprint("g", i), path: filepath.Join(t.TempDir(), "keyring"), secret: "first secret", written: time.Now()}
+		g := &testGateway{name: fmt.Sprint("g", i), path: filepath.Join(t.TempDir(), "keyring"), secret: "first secret"}
 		g.write(t, text)
 		s.gateways = append(s.gateways, g)
 	}
@@ -123,7 +122,7 @@ func (s *site) start(g *testGateway) {
 		l.Vault, l.Self.Vault = g.vault, true
 	}
 	ctx, cancel := context.WithCancel(s.t.Context())
-	l.SetSecret(ctx, Secret{Value: g.secret, RootAccessKey: "ADMIN", Written: g.written})
+	l.SetSecret(ctx, Secret{Value: g.secret, RootAccessKey: "ADMIN"})
 	run, ended := l.Join(Cluster{Meta: s.rows, Maps: s.maps, Status: s.status, SetDiskKeys: s.setKeys}), make(chan struct{})
 	s.edit(func(*topology.Map) { g.Live, g.stop = l, func() { cancel(); <-ended } })
 	go func() { run(ctx); close(ended) }()
@@ -134,12 +133,10 @@ func (s *site) kill(g *testGateway) {
 	s.edit(func(*topology.Map) { g.stop = nil })
 }
 
-func (s *site) setSecret(g *testGateway, secret string) { s.putSecretFile(g, secret, time.Now()) }
-
-func (s *site) putSecretFile(g *testGateway, secret string, written time.Time) {
-	g.secret, g.written = secret, written
+func (s *site) setSecret(g *testGateway, secret string) {
+	g.secret = secret
 	if g.stop != nil {
-		g.SetSecret(s.t.Context(), Secret{Value: secret, RootAccessKey: "ADMIN", Written: written})
+		g.SetSecret(s.t.Context(), Secret{Value: secret, RootAccessKey: "ADMIN"})
 	}
 }
 
@@ -278,7 +275,6 @@ func TestAReplacedSecretSealsAgainOnlyByCommand(t *testing.T) {
 			s.setSecret(g, "third secret") // so the gateway cannot open the version that it replaces
 			s.start(g)
 			noError(t, g.Check(t.Context()))
-			time.Sleep(undoWithin)
 			if returns != "by a reload" {
 				s.kill(g)
 			}
@@ -323,41 +319,11 @@ func (s *site) wantSecret(secret string) {
 	}
 }
 
-func TestAMistypedSecretIsUndoneWithoutACommand(t *testing.T) {
-	for _, restarts := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			s := newSite(t, line(KindS3, "first"), 1)
-			g := s.gateways[0]
-			s.start(g)
-			s.wantSecret("first secret")
-			s.setSecret(g, "second secret")
-			time.Sleep(undoWithin - 2*time.Minute) // the typos come just before this change is final
-			for _, secret := range []string{"typo", "other typo", "second secret", "typo", "second secret"} {
-				if restarts {
-					s.kill(g)
-					g.name += "x" // as a new container may have
-				}
-				s.setSecret(g, secret)
-				if restarts {
-					s.start(g)
-				}
-				s.wantSecret(secret)
-			}
-			s.setSecret(g, "first secret")
-			time.Sleep(time.Minute)
-			if problem := g.Report().DiskKeysProblem; s.recovered("second secret") == "" || !IsReplacedSecret(problem) {
-				t.Errorf("the typos have let an older secret return: %q", problem)
-			}
-		})
-	}
-}
-
 func TestASecretThatIsRestoredSoonAfterItsRotationSealsNothing(t *testing.T) {
-	for _, how := range []string{"reload", "restart", "restart without a time"} {
+	for _, how := range []string{"reload", "restart"} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSite(t, line(KindS3, "first"), 1)
 			g := s.gateways[0]
-			written := g.written
 			s.start(g)
 			s.wantSecret("first secret")
 			s.setSecret(g, "second secret")
@@ -365,10 +331,7 @@ func TestASecretThatIsRestoredSoonAfterItsRotationSealsNothing(t *testing.T) {
 			if how != "reload" {
 				s.kill(g)
 			}
-			if how == "restart without a time" {
-				written = time.Time{}
-			}
-			s.putSecretFile(g, "first secret", written)
+			s.setSecret(g, "first secret")
 			if g.stop == nil {
 				s.start(g)
 			}
@@ -401,20 +364,10 @@ func TestARollingChangeOfTheSecretNeedsNoCommand(t *testing.T) {
 			t.Fatal("the late gateway has undone the change")
 		}
 		s.start(early)
-		time.Sleep(2 * undoWithin)
+		time.Sleep(2 * time.Hour)
 		s.setSecret(late, "second secret")
 		s.wantSecret("second secret")
 	})
-}
-
-func TestAReturnToleratesOnlyASmallClockError(t *testing.T) {
-	now := time.Now()
-	h := secretHistory{}.with(1, now, now).with(2, now, now)
-	for offset, want := range map[time.Duration]bool{-2 * undoWithin: false, -time.Minute: true, undoWithin - time.Minute: true, undoWithin: false} {
-		if got := h.mayReturn(1, now.Add(offset)); got != want {
-			t.Errorf("%v after the change: %t", offset, got)
-		}
-	}
 }
 
 func TestASecretThatTheDisksLackIsReportedAtOnce(t *testing.T) {

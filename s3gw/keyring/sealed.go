@@ -10,7 +10,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"ashlar"
 	"ashlar/placement/topology"
@@ -63,8 +62,6 @@ type Secret struct {
 	Value string
 	// RootAccessKey is set if Value is its secret.
 	RootAccessKey string
-	// Written is when somebody last supplied Value, such as the modification time of its file. Zero is unknown.
-	Written time.Time
 }
 
 // ParseSealed reads topology.DiskKeys.Sealed. Kinds: Corrupt, and Invalid for a later format.

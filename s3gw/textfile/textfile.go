@@ -20,7 +20,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 	"unicode/utf16"
 
 	"ashlar/internal/secrets"
@@ -56,20 +55,6 @@ func Secret(path string) (string, error) {
 		return "", fmt.Errorf("%s is empty: write the secret into it", path)
 	}
 	return string(b), nil
-}
-
-// Written returns the modification time of a file, or zero if that is unknown. That of a credential is unknown,
-// because the service manager copies it at each start.
-func Written(path string) time.Time {
-	place, err := Path(path)
-	if err != nil || strings.HasPrefix(path, "credential:") {
-		return time.Time{}
-	}
-	info, err := os.Stat(place)
-	if err != nil {
-		return time.Time{}
-	}
-	return info.ModTime()
 }
 
 // Path returns where a file is that may be named credential:NAME or memory:NAME.

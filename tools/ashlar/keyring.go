@@ -153,8 +153,8 @@ permanently, --accept-lost-key lets the gateways serve without it. The objects a
 it has sealed stay unreadable; "ashlar keyring status" counts them. Nothing is deleted, so they can
 be read again if the key is found. Give no new key its name.
 
-A root secret that was replaced seals the data disks again only if you rewrite its file within an
-hour. Otherwise give it to all gateways, and pass --accept-earlier-secret.`,
+A root secret that was replaced does not seal the data disks again by itself. To return to it, as
+after a typo, give it to all gateways, and pass --accept-earlier-secret.`,
 	}, func(cmd *cobra.Command) error {
 		if named := len(req.ForgetGateways)+len(req.ForgetKeys) > 0; named == req.AcceptEarlierSecret {
 			return exit.Errorf(exit.Usage, "pass --gateway or --accept-lost-key, or only --accept-earlier-secret")

@@ -363,7 +363,7 @@ func (c *Cluster) readKeys() error {
 	}
 	if err == nil {
 		c.keys.Self.Name = "dev"
-		c.keys.SetSecret(context.Background(), keyring.Secret{Value: c.cfg.SecretKey, RootAccessKey: c.cfg.AccessKey, Written: time.Now()})
+		c.keys.SetSecret(context.Background(), keyring.Secret{Value: c.cfg.SecretKey, RootAccessKey: c.cfg.AccessKey})
 	}
 	return err
 }

@@ -23,7 +23,6 @@ import (
 	"ashlar/placement/health"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/keyring"
-	"ashlar/s3gw/textfile"
 )
 
 const (
@@ -42,8 +41,6 @@ type Config struct {
 	ReadRoot func() (iam.KeyConfig, error)
 	// ReadRecovery, if set, returns the secret that seals the keys on the data disks instead of the root secret.
 	ReadRecovery func() (string, error)
-	// SealingFile names the file of the secret that seals them, if it has one.
-	SealingFile string
 	// HTTPS has a GetCertificate, or is nil.
 	HTTPS *tls.Config
 	Log   *slog.Logger
@@ -79,12 +76,11 @@ func New(ctx context.Context, cfg Config) (*Watcher, error) {
 
 // readSealing returns the secret that seals the keys on the data disks.
 func (w *Watcher) readSealing(root iam.KeyConfig) (keyring.Secret, error) {
-	written := textfile.Written(w.cfg.SealingFile)
 	if w.cfg.ReadRecovery == nil {
-		return keyring.Secret{Value: root.SecretKey, RootAccessKey: root.AccessKey, Written: written}, nil
+		return keyring.Secret{Value: root.SecretKey, RootAccessKey: root.AccessKey}, nil
 	}
 	secret, err := w.cfg.ReadRecovery()
-	return keyring.Secret{Value: secret, Written: written}, err
+	return keyring.Secret{Value: secret}, err
 }
 
 func digest(root iam.KeyConfig) string {

@@ -3,10 +3,7 @@ package rootsecret
 import (
 	"errors"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"testing"
-	"time"
 
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/keyring"
@@ -31,23 +28,6 @@ func TestRootSecretIsReloaded(t *testing.T) {
 		cred, _ := accounts.Lookup(t.Context(), "root", "")
 		if r := w.Report(); cred.Secret != step.want || (r.RootKey == first) != (step.want == "first") || (r.Problem != "") != (err != nil) {
 			t.Errorf("%+v: secret %q, report %+v", step, cred.Secret, r)
-		}
-	}
-}
-
-func TestTheSealingSecretHasTheTimeOfItsFile(t *testing.T) {
-	dir, restored := t.TempDir(), time.Date(2020, 1, 2, 3, 4, 5, 0, time.UTC)
-	file := filepath.Join(dir, "secret")
-	if err := errors.Join(os.WriteFile(file, []byte("first"), 0o600), os.Chtimes(file, restored, restored)); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("CREDENTIALS_DIRECTORY", dir)
-	for name, want := range map[string]time.Time{file: restored, "credential:secret": {}, "": {}} {
-		for _, readRecovery := range []func() (string, error){nil, func() (string, error) { return "first", nil }} {
-			w := &Watcher{cfg: Config{SealingFile: name, ReadRecovery: readRecovery}}
-			if got, err := w.readSealing(iam.KeyConfig{}); err != nil || !got.Written.Equal(want) {
-				t.Errorf("%q: written at %v, want %v: %v", name, got.Written, want, err)
-			}
 		}
 	}
 }
