@@ -31,7 +31,7 @@ const keyAlerts = "ashlar-alerts"
 const alertsOp = "placement: alerts"
 
 func (m *Member) newAlerter() *alerter.Alerter {
-	return alerter.New(alerter.Config{Name: m.cfg.Name, Dir: m.cfg.Dir, Log: m.log, Transport: m.cfg.AlertTransport}, alertQuorum{Member: m})
+	return alerter.New(alerter.Config{Name: m.cfg.Name, Dir: m.cfg.Dir, Log: m.log, Keyring: m.cfg.Keyring, Transport: m.cfg.AlertTransport}, alertQuorum{Member: m})
 }
 
 // alertQuorum is the quorum as the alerter of a member sees it.

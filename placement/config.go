@@ -62,6 +62,8 @@ type Config struct {
 	// SharePorts lets the member listen on ports that HoldPort holds. Any process
 	// of the same user could then listen on them too: not for servers.
 	SharePorts bool `toml:"-"`
+	// Keyring reads the server's keyring, which seals the settings of alerts. It may be nil.
+	Keyring func() ([]byte, error) `toml:"-" json:"-"`
 	// AlertTransport replaces the network for the webhooks of alerts, in a simulation.
 	AlertTransport http.RoundTripper `toml:"-"`
 	// Fatal, if set, must end the process. It is called when the running engine cannot continue. Without it,

@@ -1,7 +1,7 @@
 package placement
 
-// A container seals the settings of alerts once it has a key. The engine's log and the free pages of its store
-// still have the earlier values then, and a quiet cluster would not overwrite them for months.
+// Version 6 stored the settings of alerts unencrypted. Once they are sealed, the engine's log and the free pages of
+// its store still have the earlier values, and a quiet cluster would not overwrite them for months.
 
 import (
 	"context"
@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ashlar"
-	"ashlar/internal/secrets"
 	"ashlar/placement/topology"
 )
 
@@ -40,7 +39,7 @@ type secretErasure struct {
 
 // eraseAlertSecrets lets the engine replace its files, until a search finds no secret in them.
 func (m *Member) eraseAlertSecrets(e *secretErasure) error {
-	if e.ended = e.ended || secrets.IsCurrent(nil); e.ended { // there is no key
+	if e.ended || !m.alerts.Seals() {
 		return nil
 	}
 	if time.Now().Before(e.notBefore) || m.Leader() == "" || !m.Map().Supports(topology.Level7) || plainAlertSecret.MatchString(m.Map().Alerts) {
@@ -51,6 +50,9 @@ func (m *Member) eraseAlertSecrets(e *secretErasure) error {
 	stored, err := m.cli.Get(ctx, keyAlerts, clientv3.WithSerializable())
 	if err != nil || len(stored.Kvs) > 0 && plainAlertSecret.Match(stored.Kvs[0].Value) { // the leader is about to seal it
 		return err
+	}
+	if e.ended = len(stored.Kvs) == 0; e.ended { // there never were settings
+		return nil
 	}
 	return m.tryErasure(ctx, e, stored.Header.GetRevision())
 }

@@ -7,6 +7,7 @@
 //
 // Package container supplies the secrets and the keys. All code that reads or replaces a keyring or a
 // private key calls this package. Outside a container there is no key, and files pass unchanged.
+// The placement members also seal the settings of alerts in this format, with a key of their own.
 package secrets
 
 import (

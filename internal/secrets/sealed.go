@@ -15,6 +15,7 @@ import (
 	"crypto/cipher"
 	"crypto/hkdf"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"encoding/pem"
@@ -22,6 +23,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 )
 
@@ -29,6 +31,8 @@ const (
 	blockType = "ASHLAR SEALED FILE"
 	version   = "1"
 	keysName  = "sealing-keys"
+
+	keyringKeyBytes = 32
 )
 
 // Key is a key that was supplied from outside.
@@ -63,9 +67,42 @@ func (k Key) cipher() cipher.AEAD {
 	return aead
 }
 
-func (k Key) seal(content []byte) []byte {
+// Seal returns the bytes of a sealed file.
+func (k Key) Seal(content []byte) []byte {
 	headers := map[string]string{"Version": version, "Key-From": k.From, "Key-Id": k.ID()}
 	return pem.EncodeToMemory(&pem.Block{Type: blockType, Headers: headers, Bytes: k.cipher().Seal(nil, nil, content, nil)})
+}
+
+// Open returns the content of bytes that the key Seals.
+func (k Key) Open(stored []byte) ([]byte, error) {
+	block, err := decode(stored)
+	if err != nil {
+		return nil, err
+	}
+	content, err := k.cipher().Open(nil, nil, block.Bytes, nil)
+	if err != nil {
+		return nil, ErrDamaged
+	}
+	return content, nil
+}
+
+// InKeyring returns the keys in the text of a keyring, and the one that seals new objects. It skips malformed lines.
+func InKeyring(text []byte, from string) (all []Key, current *Key) {
+	for line := range strings.Lines(string(text)) {
+		f := strings.Fields(line)
+		if len(f) != 3 || f[0] != "sse-s3" && f[0] != "kms" {
+			continue
+		}
+		secret, err := base64.StdEncoding.DecodeString(f[2])
+		if err != nil || len(secret) != keyringKeyBytes {
+			continue
+		}
+		all = append(all, Key{from, secret})
+		if f[0] == "sse-s3" {
+			current = &Key{from, secret}
+		}
+	}
+	return all, current
 }
 
 // Keys are those of a container.
@@ -148,19 +185,27 @@ func IsSealed(stored []byte) bool { return bytes.HasPrefix(stored, []byte("-----
 // ErrDamaged is the error for a sealed file that its key does not open.
 var ErrDamaged = errors.New("this sealed file is damaged or was edited: restore it from a copy")
 
-func parse(stored []byte) (*pem.Block, Key, error) {
+func decode(stored []byte) (*pem.Block, error) {
 	block, rest := pem.Decode(stored)
 	if block == nil || len(bytes.TrimSpace(rest)) > 0 {
-		return nil, Key{}, ErrDamaged
+		return nil, ErrDamaged
 	}
 	if block.Headers["Version"] != version {
-		return nil, Key{}, errors.New("a newer release has sealed this file: run that release")
+		return nil, errors.New("a newer release has sealed this file: run that release")
+	}
+	return block, nil
+}
+
+func keyOf(stored []byte) (Key, error) {
+	block, err := decode(stored)
+	if err != nil {
+		return Key{}, err
 	}
 	k, found := findKey(block.Headers["Key-Id"])
 	if !found {
-		return nil, k, &KeyError{From: block.Headers["Key-From"]}
+		return k, &KeyError{From: block.Headers["Key-From"]}
 	}
-	return block, k, nil
+	return k, nil
 }
 
 // Open returns the content of a file's bytes, which need not be sealed. A missing key is a *KeyError.
@@ -168,15 +213,11 @@ func Open(stored []byte) ([]byte, error) {
 	if !IsSealed(stored) {
 		return stored, nil
 	}
-	block, k, err := parse(stored)
+	k, err := keyOf(stored)
 	if err != nil {
 		return nil, err
 	}
-	content, err := k.cipher().Open(nil, nil, block.Bytes, nil)
-	if err != nil {
-		return nil, ErrDamaged
-	}
-	return content, nil
+	return k.Open(stored)
 }
 
 // ReadFile is os.ReadFile and Open.
@@ -195,29 +236,32 @@ func ReadFile(path string) ([]byte, error) {
 // Seal returns the bytes to write to a file that has secret content. The server uses its current key. A
 // command keeps the key of the file that it replaces, and what it writes outside Keys.Dir stays readable.
 func Seal(path string, content []byte) ([]byte, error) {
+	if k := Supplied(); k != nil {
+		return k.Seal(content), nil
+	}
 	if own.Load() != nil {
-		return SealValue(content), nil
+		return content, nil
 	}
 	old, _ := os.ReadFile(path) // the write reports any fault
 	if !IsSealed(old) {
 		if keys := serverKeys(); keys.Current != nil && sameFile(keys.Dir, filepath.Dir(path)) {
-			return keys.Current.seal(content), nil
+			return keys.Current.Seal(content), nil
 		}
 		return content, nil
 	}
-	_, k, err := parse(old)
+	k, err := keyOf(old)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
-	return k.seal(content), nil
+	return k.Seal(content), nil
 }
 
-// SealValue is Seal for what a service stores. Without a current key, it returns the content.
-func SealValue(content []byte) []byte {
-	if keys := own.Load(); keys != nil && keys.Current != nil {
-		return keys.Current.seal(content)
+// Supplied returns the key with which this process seals, if it is a container's server and has one.
+func Supplied() *Key {
+	if keys := own.Load(); keys != nil {
+		return keys.Current
 	}
-	return content
+	return nil
 }
 
 func sameFile(a, b string) bool {

@@ -37,7 +37,7 @@ Version: 1
 func TestOnlyItsKeyOpensAFile(t *testing.T) {
 	use(t, &second, second, first)
 	if content, err := Open([]byte(version1)); string(content) != "secret" || IsCurrent([]byte(version1)) {
-		t.Fatalf("%q, %v\n%s", content, err, first.seal([]byte("secret")))
+		t.Fatalf("%q, %v\n%s", content, err, first.Seal([]byte("secret")))
 	}
 	stored, err := Seal("", []byte("secret"))
 	if err != nil || !IsCurrent(stored) || bytes.Contains(stored, []byte("secret")) || IsCurrent([]byte("secret")) {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math"
 	"os"
+	"path/filepath"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
@@ -17,10 +18,12 @@ import (
 	"ashlar/placement"
 	"ashlar/s3gw"
 	"ashlar/s3gw/store"
+	"ashlar/s3gw/textfile"
 	"ashlar/systemd/metrics"
 	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/container"
 	"ashlar/tools/internal/disks/drives"
+	"ashlar/tools/internal/setup"
 	"ashlar/tools/settings"
 )
 
@@ -58,7 +61,13 @@ func gatewayCommand() *cobra.Command {
 }
 
 func placementCommand() *cobra.Command {
-	return serviceCommand("placement", "Run a member of the placement quorum", runPlacement)
+	var cmd *cobra.Command
+	cmd = serviceCommand("placement", "Run a member of the placement quorum", func(ctx context.Context, cfg placement.Config, log *slog.Logger) error {
+		keyring := filepath.Join(filepath.Dir(flagValue(cmd, "config")), setup.KeyringFile)
+		cfg.Keyring = func() ([]byte, error) { return textfile.Read(keyring) }
+		return runPlacement(ctx, cfg, log)
+	})
+	return cmd
 }
 
 // runPlacement gives the member its log the way its Config takes it.

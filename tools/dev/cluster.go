@@ -32,6 +32,7 @@ import (
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/store"
+	"ashlar/s3gw/textfile"
 	"ashlar/systemd/metrics"
 	"ashlar/tools/internal/config/devparams"
 	"ashlar/tools/operate"
@@ -255,6 +256,7 @@ func (c *Cluster) startPlacement(ctx, run context.Context, st *state) error {
 	var wg sync.WaitGroup
 	for i, cfg := range cfgs {
 		cfg.Log, cfg.Version, cfg.Fatal = c.log, c.version, c.fatal
+		cfg.Keyring = func() ([]byte, error) { return textfile.Read(KeyringOf(c.cfg.Dir)) }
 		wg.Go(func() { c.members[i], errs[i] = placement.Start(ctx, cfg) })
 	}
 	wg.Wait()

@@ -130,6 +130,9 @@ func withSecretsOfTargets(t *testing.T, s store) {
 	if !isStored() {
 		t.Fatal("the search finds nothing")
 	}
+	if out, err := exec.Command("grep", "-rlaF", token, s.volume+"/state").Output(); err == nil {
+		t.Errorf("without a supplied key, these have the secrets of alerts:\n%s", out)
+	}
 	c := awaitAlerts(s.with(key).run(t).healthy())
 	eventually(t, "the earlier secrets are erased", func() bool { return !isStored() })
 	c.stop()

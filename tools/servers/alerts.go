@@ -225,6 +225,9 @@ func (t *trial) replaceDisk(ctx context.Context) error {
 }
 
 func (t *trial) twoStop(ctx context.Context) error {
+	if _, err := t.servers[2].sh("! grep -rlaF " + mailPassword + " /var/lib/ashlar"); err != nil {
+		return fmt.Errorf("a state directory has the mail password: %w", err)
+	}
 	for _, s := range t.servers[:2] {
 		if err := s.shutDown("poweroff"); err != nil {
 			return err

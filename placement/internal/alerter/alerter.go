@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/internal/secrets"
 	"ashlar/placement/alert"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -62,6 +61,8 @@ type Peers interface {
 type Config struct {
 	Name, Dir string
 	Log       *slog.Logger
+	// Keyring reads the server's keyring, unless it is nil.
+	Keyring func() ([]byte, error)
 	// Transport replaces the network for webhooks and pings, unless it is nil.
 	Transport http.RoundTripper
 }
@@ -70,6 +71,7 @@ type Config struct {
 type Alerter struct {
 	cfg    Config
 	quorum Quorum
+	sealer *sealer
 	// mailSessions has an element for each connection to the mail server. It is never closed.
 	mailSessions chan struct{}
 	// mailTimeouts counts the sessions that got no response in time.
@@ -106,13 +108,15 @@ type retry struct {
 
 // New reads the member's files.
 func New(cfg Config, quorum Quorum) *Alerter {
-	a := &Alerter{cfg: cfg, quorum: quorum, mailSessions: make(chan struct{}, mailSessionsMax)}
+	a := &Alerter{cfg: cfg, quorum: quorum, sealer: newSealer(), mailSessions: make(chan struct{}, mailSessionsMax)}
 	a.mu.ledger, a.mu.retries = newLedger(), map[string]retry{}
-	a.policyFile.load(filepath.Join(cfg.Dir, "alerts.json"), &a.mu.policy)
-	a.ledgerFile.load(filepath.Join(cfg.Dir, "alerts-sent.json"), &a.mu.ledger)
+	a.sealer.follow(cfg.Keyring, cfg.Log)
+	a.policyFile.load(filepath.Join(cfg.Dir, "alerts.json"), a.sealer, &a.mu.policy)
+	a.ledgerFile.load(filepath.Join(cfg.Dir, "alerts-sent.json"), a.sealer, &a.mu.ledger)
 	if !a.mu.ledger.valid() {
 		a.mu.ledger = newLedger()
 	}
+	a.savePolicy() // a container has its previous key for one start only
 	return a
 }
 
@@ -136,7 +140,7 @@ func (a *Alerter) Run(ctx context.Context) {
 
 func (a *Alerter) round(ctx context.Context, elapsed time.Duration, ping bool) {
 	if a.policy().empty() {
-		if a.quorum.Leads() && !secrets.IsCurrent(nil) { // there is a key, and the secrets of earlier alerts may be left
+		if a.quorum.Leads() && a.Seals() { // the secrets of earlier alerts may be left
 			replies, _ := a.quorum.Exchange(ctx, a.ownShare())
 			a.hearErasures(replies)
 		}
@@ -177,13 +181,15 @@ type share struct {
 	Delivering bool    `json:"delivering"`
 	Ledger     ledger  `json:"ledger"`
 	Unerased   failure `json:"unerased,omitzero"`
+	// Key is what the member derives from its keyring.
+	Key []byte `json:"key,omitempty"`
 }
 
 func (a *Alerter) ownShare() []byte {
-	leads := a.quorum.Leads()
+	leads, key := a.quorum.Leads(), a.sealer.offer()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return encode(share{a.cfg.Name, !a.mu.policy.empty(), leads, a.mu.sender, a.mu.delivering, a.mu.ledger, a.mu.unerased})
+	return encode(share{a.cfg.Name, !a.mu.policy.empty(), leads, a.mu.sender, a.mu.delivering, a.mu.ledger, a.mu.unerased, key})
 }
 
 // Share takes in another member's share, and returns this member's.
@@ -195,6 +201,7 @@ func (a *Alerter) Share(theirs []byte) []byte {
 
 // adopt keeps the other member's ledger if that is newer.
 func (a *Alerter) adopt(text []byte) (other share) {
+	a.sealer.hear(text)
 	if json.Unmarshal(text, &other) != nil || !other.Ready || !other.Ledger.valid() {
 		return share{}
 	}
@@ -338,7 +345,7 @@ func (a *Alerter) Facts() (facts health.Alerts) {
 	}
 	if !a.mu.lostAt.IsZero() {
 		facts.Failures = append(facts.Failures, health.AlertFailure{Destination: "delivery of alerts", Member: a.cfg.Name, Since: a.mu.lostAt,
-			Why: "their settings were lost with the placement members"})
+			Why: "their settings were lost with the placement members, or with the keyring that seals them"})
 	}
 	for _, f := range append([]failure{a.mu.unerased}, a.mu.othersUnerased...) {
 		if f.Why != "" {

@@ -347,7 +347,7 @@ func TestSettingsOutliveAllMembers(t *testing.T) {
 		if failures := c.first().Facts().Failures; len(failures) != 1 || c.Copy() == "" {
 			t.Errorf("without that copy: %+v, and the map has %q", failures, c.Copy())
 		}
-		c.must(c.first().Set(t.Context(), c.first().quorum, nil, true))
+		c.must(c.first().Set(c.t.Context(), c.first().quorum, nil, true))
 		if failures := c.first().Facts().Failures; failures != nil || c.Copy() != "" {
 			t.Errorf("after `alert off`: %+v, and the map has %q", failures, c.Copy())
 		}

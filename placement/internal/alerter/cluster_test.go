@@ -48,6 +48,7 @@ type member struct {
 	number  int
 	noRoute bool
 	dir     string
+	keyring []byte
 	alerter *Alerter // nil while it is stopped
 	stop    func()
 }
@@ -140,7 +141,7 @@ func (m *member) RoundTrip(req *http.Request) (*http.Response, error) {
 func (m *member) name() string { return fmt.Sprint("p", m.number) }
 
 func (m *member) start() {
-	a := New(Config{Name: m.name(), Dir: m.dir, Log: slog.New(slog.DiscardHandler), Transport: m}, m)
+	a := New(Config{Name: m.name(), Dir: m.dir, Log: slog.New(slog.DiscardHandler), Keyring: m.readKeyring, Transport: m}, m)
 	m.locked(func() { m.alerter = a })
 	ctx, cancel := context.WithCancel(m.t.Context())
 	var running sync.WaitGroup

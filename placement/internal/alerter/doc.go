@@ -25,4 +25,5 @@
 //
 // The quorum has the policy: settings and mutes, as JSON. Each member keeps a copy in alerts.json, for the times
 // when its engine cannot start, and the ledger in alerts-sent.json. Fields are only ever added.
+// All three are sealed: see sealer.go.
 package alerter

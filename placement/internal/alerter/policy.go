@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -21,6 +22,9 @@ const op = "placement: alerts"
 // keyGrace is how long a stored policy that the member cannot open counts as newer than its own copy. During a
 // rolling change of the key, other members can open it.
 const keyGrace = 24 * time.Hour
+
+// borrowTimeout keeps a silent member from using up the time of a command.
+const borrowTimeout = time.Second
 
 // policy is what operators have decided. A value is never changed in place.
 type policy struct {
@@ -40,21 +44,12 @@ func encode(v any) []byte {
 	return text
 }
 
-// decode fails for a value that a container has sealed with a key which this member lacks. Its own copy then counts.
-func decode(stored []byte, into any) error {
-	text, err := secrets.Open(stored)
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(text, into)
-}
-
 // forQuorum seals a policy, except while members of version 6 may read it. A new cluster begins at a lower level.
 func (a *Alerter) forQuorum(text []byte) []byte {
 	if a.quorum.Level() == topology.Level6 {
 		return text
 	}
-	return secrets.SealValue(text)
+	return a.sealer.seal(text)
 }
 
 func (a *Alerter) policy() policy {
@@ -67,6 +62,7 @@ func (a *Alerter) policy() policy {
 func (a *Alerter) reload(ctx context.Context) {
 	if err := a.change(ctx, a.quorum, nil, false); err != nil {
 		a.cfg.Log.Debug("alerts use the member's copy of their settings", "error", err)
+		a.savePolicy() // the key may have changed
 	}
 }
 
@@ -80,12 +76,16 @@ type Writer interface {
 func (a *Alerter) change(ctx context.Context, to Writer, edit func(*policy) error, byOperator bool) error {
 	a.changing.Lock()
 	defer a.changing.Unlock()
+	a.sealer.follow(a.cfg.Keyring, a.cfg.Log)
 	stored, revision, err := a.quorum.Load(ctx)
 	if err != nil {
 		return err
 	}
+	if !a.Seals() && (byOperator || secrets.IsSealed(stored)) {
+		a.borrowKey(ctx)
+	}
 	var p policy
-	lost := decode(stored, &p) != nil
+	lost := a.sealer.decode(stored, &p) != nil
 	if lost {
 		p = a.policy()
 		p.Mutes = slices.Clone(p.Mutes)
@@ -96,14 +96,14 @@ func (a *Alerter) change(ctx context.Context, to Writer, edit func(*policy) erro
 	}
 	mayWrite := byOperator || !locked || time.Since(a.lockedAt) >= keyGrace
 	// The copy in the map is the last resort. If that has no settings either, only an operator ends their loss.
-	gone := lost && p.empty() && a.quorum.Copy() != "" && decode([]byte(a.quorum.Copy()), &p.Settings) != nil
+	gone := lost && p.empty() && a.quorum.Copy() != "" && a.sealer.decode([]byte(a.quorum.Copy()), &p.Settings) != nil
 	before := encode(p)
 	if edit != nil {
 		if err := edit(&p); err != nil {
 			return err
 		}
 	}
-	outdated := lost || !secrets.IsCurrent(stored) && a.quorum.Level() >= topology.Level7
+	outdated := lost || !a.sealer.isCurrent(stored) && a.quorum.Level() >= topology.Level7
 	if after := encode(p); mayWrite && (!bytes.Equal(before, after) || outdated && !p.empty() && a.quorum.Leads() || gone && edit != nil) {
 		if err := to.Store(ctx, a.forQuorum(after), revision); err != nil {
 			return err
@@ -117,13 +117,21 @@ func (a *Alerter) change(ctx context.Context, to Writer, edit func(*policy) erro
 	return nil
 }
 
+// borrowKey is for a member without a keyring.
+func (a *Alerter) borrowKey(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, borrowTimeout)
+	defer cancel()
+	replies, _ := a.quorum.Exchange(ctx, a.ownShare())
+	a.sealer.hear(replies...)
+}
+
 // copySettings is repeated in every round, so a failure is only logged.
 func (a *Alerter) copySettings(ctx context.Context, settings alert.Settings) {
 	var stored []byte
 	if len(settings) > 0 {
 		stored = []byte(a.quorum.Copy()) // sealing again would give other bytes, and so a new map
-		if text, _ := secrets.Open(stored); !bytes.Equal(text, encode(settings)) || !secrets.IsCurrent(stored) {
-			stored = secrets.SealValue(encode(settings))
+		if text, _ := a.sealer.open(stored); !bytes.Equal(text, encode(settings)) || !a.sealer.isCurrent(stored) {
+			stored = a.sealer.seal(encode(settings))
 		}
 	}
 	if err := a.quorum.SetCopy(ctx, string(stored)); err != nil {
@@ -143,7 +151,11 @@ func (a *Alerter) adoptPolicy(p policy, gone bool) {
 	}
 	a.mu.policy = p
 	a.mu.Unlock()
-	a.policyFile.save(a.cfg.Log, func() []byte { return encode(p) })
+	a.savePolicy()
+}
+
+func (a *Alerter) savePolicy() {
+	a.policyFile.save(a.cfg.Log, func() []byte { return encode(a.policy()) })
 }
 
 // command changes the policy, and lets the health status show that at once.
@@ -167,20 +179,23 @@ func (a *Alerter) Set(ctx context.Context, to Writer, changes alert.Settings, re
 	})
 }
 
-// file is JSON in the member's directory, which a container seals. Alerts continue without it, because they must report a full volume.
+// file is JSON in the member's directory, which is sealed. Alerts continue without it, because they must report a full volume.
 type file struct {
 	mu      sync.Mutex
 	path    string
+	sealer  *sealer
 	written []byte
-	failed  bool
+	// stored is written as the file has it. It is nil if there is no file that opens.
+	stored []byte
+	failed bool
 }
 
 // load leaves into as it is if the file is missing or damaged: the quorum and the other members have the same.
-func (f *file) load(path string, into any) {
-	if text, err := secrets.ReadFile(path); err == nil {
-		_ = json.Unmarshal(text, into)
+func (f *file) load(path string, s *sealer, into any) {
+	if stored, err := os.ReadFile(path); err == nil && s.decode(stored, into) == nil {
+		f.stored = stored
 	}
-	f.path, f.written = path, encode(into)
+	f.path, f.sealer, f.written = path, s, encode(into)
 }
 
 // save calls content with the file locked, so that an older one cannot replace a newer one.
@@ -188,12 +203,13 @@ func (f *file) save(log *slog.Logger, content func() []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	text := content()
-	if bytes.Equal(text, f.written) {
+	if bytes.Equal(text, f.written) && (f.stored == nil || f.sealer.isCurrent(f.stored)) {
 		return
 	}
-	err := ashlar.WriteFile(f.path, secrets.SealValue(text), 0o600)
+	stored := f.sealer.seal(text)
+	err := ashlar.WriteFile(f.path, stored, 0o600)
 	if err == nil {
-		f.written = text
+		f.written, f.stored = text, stored
 	} else if !f.failed {
 		log.Warn("the state of alerts cannot be saved, so a restart may repeat a message", "error", err)
 	}

@@ -2,7 +2,10 @@ package alerter
 
 import (
 	"bytes"
+	"encoding/base64"
 	"errors"
+	"fmt"
+	"io/fs"
 	"os"
 	"strings"
 	"testing"
@@ -24,6 +27,123 @@ func supply(t *testing.T, names ...string) {
 	if err := secrets.Use(keys); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func (m *member) readKeyring() (text []byte, err error) {
+	m.locked(func() { text = m.keyring })
+	if text == nil {
+		return nil, fs.ErrNotExist
+	}
+	return text, nil
+}
+
+// putKeyring removes the file if there are no names.
+func (m *member) putKeyring(names ...string) {
+	var text []byte
+	for _, name := range names {
+		text = fmt.Appendf(text, "sse-s3 %s %s\n", name, base64.StdEncoding.EncodeToString(fmt.Appendf(nil, "%32s", name)))
+	}
+	m.locked(func() { m.keyring = text })
+}
+
+// wantSealed passes time, and checks that all members have an ntfy URL that nothing stored shows.
+func (c *cluster) wantSealed(when, url string) {
+	c.t.Helper()
+	c.expect(minute)
+	var stored [][]byte
+	var revision int64
+	c.locked(func() { stored, revision = [][]byte{c.stored, []byte(c.inMap)}, c.revision })
+	for _, m := range c.members {
+		own, _ := os.ReadFile(m.dir + "/alerts.json") // a missing one is not sealed
+		stored = append(stored, own)
+		if got := m.alerter.policy().Settings[alert.Ntfy]; got != url || len(m.alerter.Facts().Failures) > 0 {
+			c.t.Fatalf("%s, %s has %q and reports %v", when, m.name(), got, m.alerter.Facts().Failures)
+		}
+	}
+	for i, text := range stored {
+		if !secrets.IsSealed(text) {
+			c.t.Fatalf("%s, copy %d is %q", when, i, text)
+		}
+	}
+	c.expect(minute)
+	c.locked(func() {
+		if c.revision != revision {
+			c.t.Errorf("%s, the quorum's value keeps changing", when)
+		}
+	})
+}
+
+func (c *cluster) restartAll(meanwhile func()) {
+	for _, m := range c.members {
+		m.stop()
+	}
+	meanwhile()
+	for _, m := range c.members {
+		m.start()
+	}
+}
+
+func TestTheKeyringSealsTheSettings(t *testing.T) {
+	play(t, 3, func(c *cluster) {
+		putKeyrings := func(names ...string) {
+			for _, m := range c.members {
+				m.putKeyring(names...)
+			}
+		}
+		c.restartAll(func() {
+			c.level = topology.Level6
+			putKeyrings("first")
+		})
+		c.expect(minute)
+		c.locked(func() {
+			if !bytes.Contains(c.stored, []byte("a/topic")) {
+				t.Errorf("version 6 cannot read %s", c.stored)
+			}
+			c.level = topology.Level7
+		})
+		c.wantSealed("after the upgrade", "http://a/topic")
+
+		c.members[0].putKeyring("first", "second")
+		c.set(alert.Settings{alert.Ntfy: "http://a/token"})
+		c.wantSealed("while only the leader has the new key", "http://a/token")
+		putKeyrings("third")
+		c.wantSealed("after a rotation within one round", "http://a/token")
+		putKeyrings()
+		c.wantSealed("while the files are missing", "http://a/token")
+
+		c.restartAll(func() {
+			c.stored = nil
+			for _, m := range c.members {
+				m.dir = t.TempDir()
+			}
+		})
+		c.expect(minute)
+		if failures := c.first().Facts().Failures; len(failures) != 1 || !strings.Contains(failures[0].Why, "keyring") {
+			t.Errorf("without a keyring: %v", failures)
+		}
+		putKeyrings("third")
+		c.wantSealed("after a recovery of the keyring", "http://a/token")
+	})
+}
+
+func TestAMemberWithoutAKeyringBorrowsAKey(t *testing.T) {
+	play(t, 3, func(c *cluster) {
+		c.must(c.first().Set(c.t.Context(), c.first().quorum, nil, true))
+		c.expect(minute)
+		c.restartAll(func() {
+			c.members[1].putKeyring("first")
+			c.members[2].putKeyring("first", "second")
+		})
+		c.set(alert.Settings{alert.Ntfy: "http://a/token"})
+		c.locked(func() {
+			if !secrets.IsSealed(c.stored) {
+				t.Errorf("the leader has stored %s", c.stored)
+			}
+		})
+		c.wantSealed("at first", "http://a/token")
+		c.restartAll(func() {})
+		c.wantSealed("after a restart", "http://a/token")
+	})
 }
 
 func TestASuppliedKeySealsTheSettings(t *testing.T) {
@@ -82,9 +202,9 @@ func TestALeaderWithoutTheKeyKeepsNewerSettings(t *testing.T) {
 	defer supply(t)
 	play(t, 1, func(c *cluster) {
 		c.raise(code(health.BackupOld, ""))
-		c.must(c.first().Mute(t.Context(), c.first().quorum, alert.Problem{Code: health.BackupOld}, time.Hour))
+		c.must(c.first().Mute(c.t.Context(), c.first().quorum, alert.Problem{Code: health.BackupOld}, time.Hour))
 		supply(t, "new")
-		newer := secrets.SealValue(encode(policy{Settings: alert.Settings{alert.Ntfy: "http://a/newer"}}))
+		newer := secrets.Supplied().Seal(encode(policy{Settings: alert.Settings{alert.Ntfy: "http://a/newer"}}))
 		supply(t, "old")
 		c.locked(func() { c.stored, c.revision = newer, c.revision+1 })
 		isKept := func() (kept bool) {
@@ -121,7 +241,7 @@ func TestTheLeaderHearsOfAFailedErasure(t *testing.T) {
 					t.Errorf("with alerts %s, after %v: %v", alerts, err, got)
 				}
 			}
-			c.must(c.first().Set(t.Context(), c.first().quorum, nil, true))
+			c.must(c.first().Set(c.t.Context(), c.first().quorum, nil, true))
 		}
 	})
 }

@@ -96,6 +96,9 @@ func (c *container) sealVolume(ctx context.Context) error {
 		}
 	}
 	for _, file := range c.alertFiles() {
+		if c.env.supplied.Current == nil { // the member seals them with the keyring
+			break
+		}
 		if err := reseal(file); err != nil && !lacksKey(err) && !errors.Is(err, secrets.ErrDamaged) { // the member replaces those
 			return err
 		}

@@ -253,7 +253,7 @@ func TestSecretThatChangesSealsNothing(t *testing.T) {
 func TestExportOpensNeitherTheVolumeNorTheDisks(t *testing.T) {
 	for _, variable := range []string{kmsVariable + "=" + kmsValue("one"), secretVariable + "=" + strings.Repeat("s", 32)} {
 		v := testVolume(t.TempDir())
-		exported, _ := keysIn([]byte(v.run(t, variable)), "")
+		exported, _ := secrets.InKeyring([]byte(v.run(t, variable)), "")
 		ofDisks, err := textfile.Secret(secrets.InMemory + recoverySecretName)
 		check(t, err)
 		stored := v.files(t)[string(v)+"/config/keyring"]
@@ -283,7 +283,7 @@ func TestAlertsFollowTheKey(t *testing.T) {
 	v.run(t, kmsVariable+"="+kmsValue("a"))
 	v.checkSealed(t)
 	v.run(t, previousVariable+"="+kmsValue("a"))
-	if text, err := os.ReadFile(dir + "alerts.json"); string(text) != settings {
+	if text, err := secrets.ReadFile(dir + "alerts.json"); string(text) != settings || v.filesWith(t, testPassword) != nil {
 		t.Errorf("without a key: %q, %v", text, err)
 	}
 }

@@ -3,7 +3,6 @@ package container
 // The keys that the environment supplies, and what follows from them.
 
 import (
-	"encoding/base64"
 	"encoding/hex"
 	"maps"
 	"strings"
@@ -24,23 +23,6 @@ const (
 	recoverySecretName = "recovery-secret"
 )
 
-// keysIn returns the keys of a keyring that Parse has accepted, and the one that seals new objects.
-func keysIn(text []byte, variable string) (all []secrets.Key, current *secrets.Key) {
-	for line := range strings.Lines(string(text)) {
-		f := strings.Fields(line)
-		if len(f) != 3 || f[0] != keyring.KindS3 && f[0] != keyring.KindKMS {
-			continue
-		}
-		key := secrets.Key{From: variable}
-		key.Secret, _ = base64.StdEncoding.DecodeString(f[2])
-		all = append(all, key)
-		if f[0] == keyring.KindS3 {
-			current = &key
-		}
-	}
-	return all, current
-}
-
 // readSupplied prefers the keyring, because the other two variables may change while it stays. Those two seal with
 // keys that no keyring has, so that an export does not open the keys that are added later.
 func readSupplied(getenv func(string) string, given *givenKeyring, clusterSecret string, kms minioserver.KMSKey) (keys secrets.Keys, err error) {
@@ -51,11 +33,11 @@ func readSupplied(getenv func(string) string, given *givenKeyring, clusterSecret
 		}
 	}
 	if given != nil && !given.derived {
-		add(keysIn(given.text, "ASHLAR_KEYRING_FILE"))
+		add(secrets.InKeyring(given.text, "ASHLAR_KEYRING_FILE"))
 	}
 	if clusterSecret != "" {
 		key := secrets.Key{From: secretVariable, Secret: []byte(clusterSecret)}
-		derived, _ := keysIn(deriveKeyring(clusterSecret), secretVariable) // ASHLAR_KEYRING_FILE may have sealed with it
+		derived, _ := secrets.InKeyring(deriveKeyring(clusterSecret), secretVariable) // ASHLAR_KEYRING_FILE may have sealed with it
 		add(append(derived, key), &key)
 	}
 	if kms.Name != "" {
@@ -70,7 +52,7 @@ func readSupplied(getenv func(string) string, given *givenKeyring, clusterSecret
 	if _, err := keyring.Parse(text); err != nil {
 		text = deriveKeyring(previous)
 	}
-	all, _ := keysIn(text, previousVariable)
+	all, _ := secrets.InKeyring(text, previousVariable)
 	all = append(all, secrets.Key{From: previousVariable, Secret: []byte(previous)})
 	if kms, ok := minioserver.ParseKMSKey(previous); ok {
 		all = append(all, secrets.Key{From: previousVariable, Secret: kms.Sealing})
