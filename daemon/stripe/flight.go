@@ -218,6 +218,9 @@ func (f *flight) record(l putResult) {
 	}
 	if full && !f.journal {
 		f.c.saidFull.Store(f.m.Disks[l.on].ID, time.Now())
+		f.c.rejecting.Store(f.m.Disks[l.on].ID, time.Now())
+	} else if l.err == nil && !f.journal {
+		f.c.rejecting.Delete(f.m.Disks[l.on].ID)
 	}
 	if l.err != nil {
 		p.rejected = p.rejected || full && !l.handoff && !f.journal
@@ -276,6 +279,12 @@ func (f *flight) tell() {
 	case f.count(homeless) > 0:
 		f.quorum <- f.errNoSpace()
 	case f.count(durable) >= f.need && f.count(f.mayLackSpace) == 0:
+		if stranded := f.stranded(); slices.ContainsFunc(stranded, f.mayRespond) {
+			return
+		} else if len(stranded) > 0 {
+			f.quorum <- f.errStranded(stranded[0])
+			break
+		}
 		f.quorum <- nil
 		f.awaitWithoutSpare()
 		f.durableAt = time.Now()

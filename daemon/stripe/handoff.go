@@ -7,7 +7,7 @@ package stripe
 // must find a handoff disk, or the write fails. To learn that in time, a write waits for nearly full disks.
 // A disk may be so before the map says it. Its host then warns the writer as soon as a piece arrives, however slow
 // the disk is (wire.Piece.Unawaited). An upload also waits a moment for the disks that have no spare, so that their
-// warnings can arrive.
+// warnings can arrive. A disk that is known to be full need not respond to fail a write: see stranded.go.
 
 import (
 	"context"

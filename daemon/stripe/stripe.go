@@ -192,6 +192,8 @@ type Coordinator struct {
 	// saidFull has the time at which a disk last rejected a piece, and unawaited that at which one was too late for
 	// an upload that had no spare for it. Both are by the disk's id.
 	saidFull, unawaited sync.Map
+	// rejecting has the ids of the disks whose last response was a rejection for lack of space, not just a warning.
+	rejecting sync.Map
 
 	mu     sync.Mutex
 	closed bool

@@ -211,11 +211,12 @@ func TestDirectWritesUseHandoffDisksAndLeaveNothingIfTheyFail(t *testing.T) {
 		if missed := k.reported(); k.stored() > 0 || len(missed) > 0 {
 			t.Fatalf("%d pieces are left, %v queued", k.stored(), missed)
 		}
-		for _, d := range k.disks[1:3] {
+		k.disks[1].set(fault{}) // silent, it would still count as full
+		for _, d := range k.disks[2:4] {
 			d.set(fault{dead: true})
 		}
 		g.put(t, wire.AckQuorum, data[:testStripe])
-		if got := k.reported(); !slices.Equal(got, []uint8{0, 1, 2}) || len(k.disks[12].pieces) != 1 {
+		if got := k.reported(); !slices.Equal(got, []uint8{0, 2, 3}) || len(k.disks[12].pieces) != 1 {
 			t.Errorf("%v queued, %d pieces on the handoff disk", got, len(k.disks[12].pieces))
 		}
 	})

@@ -9,8 +9,20 @@ import (
 	"ashlar/placement/topology"
 )
 
-// isFull reports whether a disk is live and takes no more pieces.
-func (r *rooms) isFull(n topology.DiskNum) bool { return r.m.Live(n) && r.f.Disks[n].Room.full() }
+// isFull reports whether a disk takes no more pieces, or will not when its host is back.
+func (r *rooms) isFull(n topology.DiskNum) bool {
+	if !r.m.Live(n) {
+		return r.m.StaysFull(n)
+	}
+	return r.f.Disks[n].Room.full()
+}
+
+// offlineWithSpace reports whether a disk will take pieces when its host is back.
+func (r *rooms) offlineWithSpace(n topology.DiskNum) bool {
+	d := &r.m.Disks[n]
+	host := r.m.Host(d.Host)
+	return !r.m.Live(n) && !r.isFull(n) && !d.Drain && d.State != topology.DiskOut && host != nil && host.State != topology.HostOut
+}
 
 // withSpace returns the live disks that take pieces, for each host that has some.
 func (r *rooms) withSpace() [][]topology.DiskNum {
@@ -57,7 +69,15 @@ func (r *rooms) handsOff(g *topology.Group, full func(topology.DiskNum) bool) bo
 				}
 				return false
 			}
-			if full(position) && !slices.ContainsFunc(r.withSpace(), takeOver) {
+			if !full(position) || slices.ContainsFunc(r.withSpace(), takeOver) {
+				continue
+			}
+			// The piece for an offline position is handed off later, so an offline disk will do.
+			found := false
+			for n := topology.DiskNum(0); !r.m.Live(position) && !found && int(n) < len(r.m.Disks); n++ {
+				found = r.offlineWithSpace(n) && takeOver([]topology.DiskNum{n})
+			}
+			if !found {
 				return false
 			}
 		}

@@ -150,6 +150,17 @@ func TestFullGroupsUseHandoffDisks(t *testing.T) {
 	}
 }
 
+func TestAFullDiskCountsWhileItsHostIsOffline(t *testing.T) {
+	for disks, rejects := range map[int]bool{1: true, 2: false} { // on each host: the second one can take the pieces
+		m, f := cluster(t, 6, 1, disks, ashlar.Code{K: 4, M: 2}), facts("p2")
+		roomy(m, &f, func(int) uint32 { return 3 })
+		m.Disks[0].Full, m.Host(m.Disks[0].Host).State = true, topology.HostDown
+		if room := Judge(m, f).Room; room == nil || (room.GroupsFull > 0) != rejects {
+			t.Errorf("%d disks on each host: %+v", disks, room)
+		}
+	}
+}
+
 func TestDisksTooSmallForAStripeAreNamed(t *testing.T) {
 	m := cluster(t, 3, 2, 1, ashlar.Code{K: 2, M: 2})
 	f := Facts{Disks: map[topology.DiskNum]DiskFacts{}}

@@ -292,6 +292,7 @@ func (s *Machine) takeDisk(now time.Time, host ashlar.HostID, r Disk) bool {
 	s.setLastResort(i, r)
 	if !r.Failed && r.Room.SegmentBytes > 0 {
 		set(s, func(m *topology.Map) *bool { return &m.Disks[i].NearlyFull }, r.nearlyFull(s.Map().Disks[i].NearlyFull))
+		set(s, func(m *topology.Map) *bool { return &m.Disks[i].Full }, r.full(s.Map().Disks[i].Full))
 	}
 	if dismissed {
 		s.resumeReplacement(i, r)
@@ -313,6 +314,11 @@ func (r Disk) nearlyFull(was bool) bool {
 		margin += margin / 4
 	}
 	return uint64(r.Room.Segments)*r.Room.SegmentBytes <= margin
+}
+
+// full reports whether no segment is free. As in nearlyFull, it takes more than one compaction to end that.
+func (r Disk) full(was bool) bool {
+	return r.Room.Segments == 0 || was && r.Room.Segments == 1 && r.nearlyFull(true)
 }
 
 // lastResort reports whether the disk serves reads, but should be asked last.

@@ -26,6 +26,21 @@ func TestTheMapNamesNearlyFullDisks(t *testing.T) {
 	}
 }
 
+func TestTheMapNamesFullDisks(t *testing.T) {
+	c := newServers(t, 3, 2)
+	d := &c.beats[0].Disks[0]
+	for i, step := range []struct {
+		free uint32
+		want bool
+	}{{1, false}, {0, true}, {1, true}, {2, false}, {1, false}} {
+		d.Bytes, d.Room = 1024*ashlar.GiB, health.DiskRoom{Segments: step.free, SegmentBytes: ashlar.GiB}
+		c.pass(time.Second)
+		if _, n := c.m().DiskByID(d.ID); c.m().StaysFull(n) != step.want {
+			t.Errorf("step %d: it is full: %t", i, !step.want)
+		}
+	}
+}
+
 func TestTheMapNamesTheDrivesOfADisk(t *testing.T) {
 	c := newServers(t, 3, 2)
 	d := &c.beats[0].Disks[0]

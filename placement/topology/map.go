@@ -109,6 +109,8 @@ type Disk struct {
 	MostlyLost bool
 	// NearlyFull: it may reject a piece before a later map could say so. Writers wait for its response.
 	NearlyFull bool
+	// Full: it was out of space when it last reported. See Map.StaysFull.
+	Full bool
 	// Cleared is when an operator last cleared its errors.
 	Cleared time.Time
 	// ClearedStamps identifies the faults that its host had reported by then. Later ones are not cleared.
@@ -464,6 +466,17 @@ func (m *Map) Live(n DiskNum) bool {
 	d := &m.Disks[n]
 	h := m.Host(d.Host)
 	return d.State == DiskUp && h != nil && h.State == HostUp
+}
+
+// StaysFull reports whether a disk is expected to have no space when it next responds. That holds while its host
+// is offline too, because nothing frees space meanwhile. It ends when the disk fails or is marked out.
+func (m *Map) StaysFull(n DiskNum) bool {
+	d := &m.Disks[n]
+	if !d.Full || d.State != DiskUp {
+		return false
+	}
+	h := m.Host(d.Host)
+	return h != nil && h.State != HostOut
 }
 
 // Readable reports whether a disk serves reads: it is live, or a last resort on a host that is up.

@@ -37,7 +37,7 @@ func FromMap(m *topology.Map) *Map {
 			Medium: uint32(d.Medium), MediumSet: d.MediumSet, LastResort: d.LastResort, ClearedUnixNanos: nanos(d.Cleared),
 			AutoDrain: d.AutoDrain, NoAutoDrain: d.NoAutoDrain, LeftGap: d.LeftGap, Serial: d.Serial, Bay: d.Bay, MostlyLost: d.MostlyLost,
 			ClearedStamps: d.ClearedStamps, ScrubRequestedUnixNanos: nanos(d.ScrubRequested), ScrubPausedUntilUnixNanos: nanos(d.ScrubPausedUntil),
-			Returned: d.Returned, NearlyFull: d.NearlyFull, Drives: string(d.Drives),
+			Returned: d.Returned, NearlyFull: d.NearlyFull, Full: d.Full, Drives: string(d.Drives),
 		}
 	}
 	for i, g := range m.Groups {
@@ -147,7 +147,7 @@ func toTree(m *topology.Map, w *Map) error {
 			Sequence: d.GetSequence(), Doubt: ashlar.Epoch(d.GetDoubt()), Drain: d.GetDrain(),
 			Medium: topology.Medium(d.GetMedium()), MediumSet: d.GetMediumSet(), LastResort: d.GetLastResort(), Cleared: Time(d.GetClearedUnixNanos()),
 			AutoDrain: d.GetAutoDrain(), NoAutoDrain: d.GetNoAutoDrain(), LeftGap: d.GetLeftGap(), Serial: d.GetSerial(), Bay: d.GetBay(),
-			MostlyLost: d.GetMostlyLost(), ClearedStamps: d.GetClearedStamps(), Returned: d.GetReturned(), NearlyFull: d.GetNearlyFull(),
+			MostlyLost: d.GetMostlyLost(), ClearedStamps: d.GetClearedStamps(), Returned: d.GetReturned(), NearlyFull: d.GetNearlyFull(), Full: d.GetFull(),
 			ScrubRequested: Time(d.GetScrubRequestedUnixNanos()), ScrubPausedUntil: Time(d.GetScrubPausedUntilUnixNanos()), Drives: topology.Drives(d.GetDrives()),
 		}
 		if err := into16(m.Disks[i].ID[:], d.GetId()); err != nil {

@@ -32,7 +32,7 @@ func sample() *topology.Map {
 			{ID: 2, Name: "b2", Zone: "b", State: topology.HostOut, Machine: "m", Kernel: "k"},
 		},
 		Disks: []topology.Disk{
-			{ID: ashlar.DiskID{1}, Host: 1, Name: "b1/d01", Bytes: 1 << 40, Since: since, Medium: topology.MediumSSD, MediumSet: true, NearlyFull: true, Drives: "sda"},
+			{ID: ashlar.DiskID{1}, Host: 1, Name: "b1/d01", Bytes: 1 << 40, Since: since, Medium: topology.MediumSSD, MediumSet: true, NearlyFull: true, Full: true, Drives: "sda"},
 			{ID: ashlar.DiskID{2}, Host: 2, Name: "b2/d01", Bytes: 1 << 41, State: topology.DiskFailed, Drain: true,
 				LastResort: true, MostlyLost: true, Cleared: since, ClearedStamps: "a b", ScrubRequested: since, ScrubPausedUntil: since.Add(time.Hour), AutoDrain: true, NoAutoDrain: true, LeftGap: true, Returned: true, Serial: "ZL2", Bay: "7"},
 		},

@@ -249,6 +249,7 @@ func (l *diskLog) write(ctx context.Context, key segment.Key, r *segment.Record)
 	this := &deviceWrite{r, ashlar.IOClassOf(ctx), make(chan struct{})}
 	defer close(this.done)
 	dev.unsure[key] = this
+	earlier := l.d.appended[key]
 	if r != nil {
 		l.d.appended[key] = r
 	}
@@ -264,6 +265,13 @@ func (l *diskLog) write(ctx context.Context, key segment.Key, r *segment.Record)
 		return errClosed
 	}
 	delete(dev.unsure, key)
+	if r != nil && r.Unawaited && ashlar.Is(err, ashlar.Full) { // a warning, which writes nothing
+		delete(l.d.appended, key)
+		if earlier != nil {
+			l.d.appended[key] = earlier
+		}
+		return err
+	}
 	delete(dev.missing, key)
 	if err != nil && !l.stopping {
 		w.failLocked(Indexed, "%s fails to write piece %v: %v", l.d.name, key, err)

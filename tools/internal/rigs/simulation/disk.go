@@ -26,6 +26,8 @@ const (
 	segmentBytes   = 16 * ashlar.KiB
 	// journalReserve is what a full disk still takes of the journal's changes.
 	journalReserve = segmentBytes / 2
+	// warningShare: in this last part of its capacity, a disk rejects the pieces that their writers do not wait for.
+	warningShare = 40
 )
 
 // disk is a device with its log. world.mu guards it. Pieces is what the device holds. Without a
@@ -170,7 +172,6 @@ func (l *diskLog) access(ctx context.Context, do func() error) error {
 func (l *diskLog) Append(ctx context.Context, rec *segment.Record) error {
 	r := *rec
 	r.Data = bytes.Clone(rec.Data)
-	r.Unawaited = false // fits decides when the disk is full, and a real log must take the rest
 	if isCopy(r.Written) {
 		l.w.delay(ctx, l.w.shape.MoveDelay)
 	}
@@ -184,6 +185,8 @@ func (l *diskLog) Append(ctx context.Context, rec *segment.Record) error {
 				l.w.rejected[r.Key] = append(l.w.rejected[r.Key], l.d)
 			}
 			return ashlar.E("disk", l.d.name, ashlar.Full, nil)
+		case r.Unawaited && !l.d.fits(&r, l.d.capacity(l.w.diskBytes)/warningShare*(warningShare-1)):
+			return ashlar.E("disk", l.d.name, ashlar.Full, errors.New("the disk is nearly full"))
 		case journal && l.d.stalled > 0:
 			return errStalled
 		case l.d.forgets > 0 && l.w.model.stripes[r.Stripe] != nil && l.w.model.written[r.Key] != nil:

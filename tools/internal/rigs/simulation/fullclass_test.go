@@ -104,6 +104,30 @@ func TestPiecesThatAFullDiskHasMissedAreHandedOff(t *testing.T) {
 	})
 }
 
+// With 4+2 on six disks, nothing could repair such a stripe.
+func TestAFullDiskThatDoesNotRespondLacksNoAcknowledgedPiece(t *testing.T) {
+	runJournal(t, Shape{Hosts: 6, Zones: 6, Disks: 1, Large: ashlar.Code{K: 4, M: 2}, Small: ashlar.Code{K: 1, M: 5}}, func(j *journalRun) {
+		late := j.hosts[5]
+		j.fillDisks(late.disks...)
+		j.disturb()
+		j.pass(reportLag)
+		j.change(func() { late.hung++ })
+		j.disturb()
+		for range 8 { // first its host is late, and then offline
+			j.put(j.fork(), nil)
+			j.pass(5 * time.Second)
+		}
+		if st, err := j.operator.Status(j.ctx); err != nil || st.Room == nil || st.Room.GroupsFull != st.Groups {
+			t.Errorf("PUTs are rejected, and the status has %+v: %v", st.Room, err)
+		}
+		j.change(func() { late.hung-- })
+		j.disturb()
+		j.hurry(time.Minute)
+		j.pass(time.Minute)
+		j.wantAllPieces("a minute after the host's return")
+	})
+}
+
 // The pieces stay on their handoff disks until the delete, which no longer looks for them there.
 func TestHandedOffPiecesAreFreedAfterTheirDisksGotSpace(t *testing.T) {
 	withTwoMedia(t, func(j *journalRun, ssds, _ []*disk) {
