@@ -50,6 +50,9 @@ const (
 	valueBytesMax = 64 << 10
 )
 
+// DeliveryMax is how long a member can take to send one message to all destinations.
+const DeliveryMax = time.Minute
+
 // Settings has values by key. The password and the URLs are secrets, and no error repeats them.
 type Settings map[string]string
 

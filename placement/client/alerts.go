@@ -35,8 +35,9 @@ func (c *Client) AlertStatus(ctx context.Context) (alert.Status, error) {
 // TestAlert has a member, by default the leader, send a message. The status has the result for each destination.
 func (c *Client) TestAlert(ctx context.Context, from string) (alert.Status, error) {
 	const op = "placement: alerts"
+	const timeout = 2*alert.DeliveryMax + mapTimeout // the message may wait for a real one
 	// A second member that is asked while a mail server is slow would send a second message.
-	reply, err := commandAfter(ctx, c, op, mapTimeout, member.TestAlert, &wire.TestAlertRequest{Member: from})
+	reply, err := commandAfter(ctx, c, op, timeout, timeout, member.TestAlert, &wire.TestAlertRequest{Member: from})
 	return decode[alert.Status](op, reply.GetStatus(), err)
 }
 

@@ -37,7 +37,7 @@ func command[Req, T any](ctx context.Context, c *Client, op string, call method[
 			}
 			return reply, err
 		}
-		reply, err := commandAfter(ctx, c, op, mapHedgeAfter, ask, req)
+		reply, err := commandAfter(ctx, c, op, mapTimeout, mapHedgeAfter, ask, req)
 		if repeated && refused(err) {
 			return reply, fmt.Errorf("%w (the command was repeated during an election, so its first try may have succeeded)", err)
 		}
@@ -47,9 +47,9 @@ func command[Req, T any](ctx context.Context, c *Client, op string, call method[
 	}
 }
 
-// commandAfter asks each member once, and the next one after a time.
-func commandAfter[Req, T any](ctx context.Context, c *Client, op string, after time.Duration, call method[Req, T], req Req) (T, error) {
-	reply, _, err := hedgeWithin(ctx, c, op, 0, mapTimeout, after, call, req)
+// commandAfter asks each member once, with a timeout, and the next one after a time.
+func commandAfter[Req, T any](ctx context.Context, c *Client, op string, timeout, after time.Duration, call method[Req, T], req Req) (T, error) {
+	reply, _, err := hedgeWithin(ctx, c, op, 0, timeout, after, call, req)
 	if e := (*ashlar.Error)(nil); errors.As(err, &e) && e.Err != nil {
 		said := status.Convert(e.Err)
 		if said.Code() == codes.Unimplemented {

@@ -20,7 +20,7 @@ func (c *Client) OkToStop(ctx context.Context, hosts []string) (s plan.Stop, err
 // OkToStopNow does not wait for an election, for a caller that must learn soon that there is no quorum.
 func (c *Client) OkToStopNow(ctx context.Context, hosts []string) (s plan.Stop, err error) {
 	const op = "placement: ok to stop"
-	reply, err := commandAfter(ctx, c, op, mapHedgeAfter, member.OkToStop, &wire.OkToStopRequest{Hosts: hosts})
+	reply, err := commandAfter(ctx, c, op, mapTimeout, mapHedgeAfter, member.OkToStop, &wire.OkToStopRequest{Hosts: hosts})
 	return decode[plan.Stop](op, reply.GetStop(), err)
 }
 

@@ -171,6 +171,9 @@ func TestPingsContinueWhileAMemberHangs(t *testing.T) {
 func TestEachMailSessionHasItsOwnTimeout(t *testing.T) {
 	mails := destinations(alert.Settings{alert.MailTo: "a@x.org, b@x.org, c@x.org, d@x.org, e@x.org, f@x.org, g@x.org, h@x.org"})
 	hook := destinations(alert.Settings{alert.Webhook: "http://slow/"})[0]
+	if longest := mails[0].durationMax(); longest > alert.DeliveryMax {
+		t.Errorf("the most recipients take %v, and clients expect %v", longest, alert.DeliveryMax)
+	}
 	for takes, test := range map[time.Duration]struct {
 		want   error
 		within time.Duration
