@@ -28,6 +28,9 @@ var revocationsKey = []byte{journal.RowKind, 'r'}
 // bulkyBytes is exceeded by a bucket's access settings that still have a policy of some length.
 const bulkyBytes = ashlar.KiB
 
+// earlierRecordsMax bounds the records that a new one cannot replace. Beyond it, changes of access are not saved.
+const earlierRecordsMax = 3
+
 // accessRow is a row that decides access, and that the journal may lack.
 type accessRow struct {
 	encoded []byte // by journal.AppendRow
@@ -44,6 +47,8 @@ type revocationRecord struct {
 	To uint64 `json:"to"`
 	// Omits is digestOf the rows that the record leaves out.
 	Omits string `json:"omits,omitempty"`
+	// Sum is a hash of the content.
+	Sum string `json:"sum,omitempty"`
 }
 
 // revocations is what a session knows of the revocation records.
@@ -200,7 +205,16 @@ func (s *session) writeRevocations(ctx context.Context, kind journal.Revoked, to
 	if len(data) > s.layout.changeBytes {
 		return fmt.Errorf("the changes exceed %s", ashlar.FormatSize(int64(s.layout.changeBytes)))
 	}
-	r := revocationRecord{kind, s.id, v.next, to, digestOf(omitted)}
+	r := revocationRecord{kind, s.id, v.next, to, digestOf(omitted), fmt.Sprintf("%x", sha256.Sum256(record))}
+	earlier := 0
+	for _, old := range v.records {
+		if old.Kind == kind && !s.replaces(r, old) {
+			earlier++
+		}
+	}
+	if earlier > earlierRecordsMax {
+		return fmt.Errorf("the reserve already has %d records from earlier leaders", earlier)
+	}
 	v.next++
 	owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: kind.Key(s.id), Part: r.Part}
 	journal.Header{First: true, Last: true, Cluster: s.header.Cluster, To: to, Time: time.Now()}.SealWith(names, owner, data)
@@ -214,12 +228,17 @@ func (s *session) writeRevocations(ctx context.Context, kind journal.Revoked, to
 		if err != nil {
 			return old == r
 		}
-		// A session that does not continue the journal does not know what an earlier one has saved. One that does may
-		// omit a row that the earlier one has acknowledged, unless both omit the same: so mere restarts add no records.
-		covered := s.head.usable() && (r.Omits == "" || r.Omits == old.Omits)
-		return old != r && old.Kind == kind && (old.Session == s.id || kind == journal.RevokedCertificates || covered)
+		return old != r && s.replaces(r, old)
 	})
 	return err
+}
+
+// replaces reports whether the session's record r has all that an older one has. A session that does not continue the
+// journal does not know what an earlier one has saved. One that does may omit a row that the earlier one has
+// acknowledged, unless both omit the same.
+func (s *session) replaces(r, old revocationRecord) bool {
+	covered := r.Sum == old.Sum || s.head.usable() && (r.Omits == "" || r.Omits == old.Omits)
+	return old.Kind == r.Kind && (old.Session == s.id || r.Kind == journal.RevokedCertificates || covered)
 }
 
 // deleteJournaledRevocations deletes the records whose content the journal has.

@@ -179,3 +179,33 @@ func TestARecordStaysWhileALaterSessionOmitsItsRows(t *testing.T) {
 		}
 	})
 }
+
+// Each session omits other rows than the one before, so it cannot replace that one's record.
+func TestRestartsAddOnlyAFewRecords(t *testing.T) {
+	withFullJournal(t, func(r *rig) {
+		r.must(r.revoke("BucketSaved", 7000))
+		for i := range 3 * earlierRecordsMax {
+			_ = r.revoke(fmt.Sprint("BucketLate", i), 6000-i) // a new session prefers it
+			sleep(sec)
+			r.restart()
+			sleep(time.Minute)
+		}
+		records := map[string]bool{}
+		for _, p := range r.stored("bypass") {
+			if bytes.Contains(p.Data, []byte("Bucket")) {
+				records[fmt.Sprint(p.Owner.Key, p.Owner.Part)] = true
+			}
+		}
+		if len(records) != earlierRecordsMax+1 || !r.recorded("BucketSaved") {
+			r.Errorf("the records are %v, and have the first row: %t", records, r.recorded("BucketSaved"))
+		}
+		if err := r.revoke("ikey", 10); !meta.IsUnsaved(err) {
+			r.Errorf("a revocation without space for its record: %v", err)
+		}
+		r.heal()
+		sleep(2 * retryMax)
+		if r.recorded("Bucket") {
+			r.Error("a record stays although the journal has its rows")
+		}
+	})
+}
