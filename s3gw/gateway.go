@@ -581,6 +581,7 @@ func Run(ctx context.Context, doors []Door, maps func() *topology.Map, registry 
 		work.Go(func() { surveyor.Run(ctx) })
 	}
 	work.Go(func() { backend.IndexBuilder().Run(ctx) })
+	work.Go(func() { store.AccessSweeper(backend.Jobs()).Run(ctx) })
 	work.Go(func() { backend.RunPartitions(ctx, opt.PartitionBytes) })
 	work.Go(func() { backend.RunQueues(ctx, gateway.exports.WithoutPausedEvents(targets)) })
 	work.Go(func() { backend.Jobs().Worker(gateway.exports.Job()).Run(ctx) })

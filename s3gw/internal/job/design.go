@@ -18,6 +18,7 @@ package job
 //	usage survey                1 min                        3 min        shard 0 only
 //	usage changes               30 min                       3 min        1
 //	bucket index, member index  1 h, and for a listing       1 min        shard 0 only
+//	access sweep                1 h                          none         shard 0 only
 //	audit                       10 s                         30 s         shard 0 only
 //	audit exports               30 s                         none         shard 0 only
 //	rewrap                      on command                   none         256

@@ -8,15 +8,15 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/topology"
+	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/store/row"
 )
 
-// dropAccessMax bounds how long the deletion of a bucket waits for that of the copy.
-const dropAccessMax = time.Second
+// sweptAtOnce is small, because the deletions use the reserve if the disks fill meanwhile.
+const sweptAtOnce = 32
 
 // ChangeSetting stores what fn makes of a setting. fn may run again.
 func (c *Catalog) ChangeSetting(ctx context.Context, name, setting string, fn func(*Bucket) ([]byte, error)) error {
@@ -46,14 +46,27 @@ func (c *Catalog) copyAccess(txn *meta.Txn, rec *row.Bucket) error {
 	return err
 }
 
-// dropAccess deletes the copy of a bucket that is gone, if the journal has that deletion. Otherwise a recovery
-// brings the bucket back, and needs the copy. So full disks leave it behind, as any error does.
-func (c *Catalog) dropAccess(ctx context.Context, b *Bucket) {
-	ctx, cancel := context.WithTimeout(ctx, dropAccessMax)
-	defer cancel()
-	// Not through c.DB, whose reads for a removal do not wait for a full journal.
-	_, err := meta.Bind(c.DB.Meta, meta.Options{Journaled: true}).Get(ctx, metadb.DirectoryShard, row.BucketKey(b.Name))
-	if err == nil || ashlar.Is(err, ashlar.NotFound) {
-		_ = c.DB.Commit(ctx, metadb.DirectoryShard, &meta.Txn{Deletes: [][]byte{row.AccessKey(b.ID[:])}})
-	}
+// AccessSweep returns the job that deletes the copies that the journal has. The journal then has the same settings
+// in the bucket's row, so no recovery needs the copy, whether or not the bucket still exists.
+func AccessSweep(r *job.Runner) job.Job {
+	return job.Job{Name: "access sweep", Shards: 1, Every: time.Hour, Turn: func(ctx context.Context, _ *job.Turn) error {
+		journaled := r.View(meta.Options{Journaled: true}, nil)
+		for {
+			page, err := journaled.Scan(ctx, metadb.DirectoryShard, metadb.Under(row.AccessKey(nil), sweptAtOnce))
+			if err != nil {
+				return job.Skip(err)
+			}
+			if len(page.Rows) == 0 {
+				return nil
+			}
+			var txn meta.Txn
+			for _, copied := range page.Rows {
+				txn.Conds = append(txn.Conds, meta.Cond{Key: copied.Key, Kind: meta.CondVersion, Version: copied.Version})
+				txn.Deletes = append(txn.Deletes, copied.Key)
+			}
+			if err := journaled.Commit(ctx, metadb.DirectoryShard, &txn); err != nil {
+				return job.Skip(err)
+			}
+		}
+	}}
 }

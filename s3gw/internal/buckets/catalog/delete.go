@@ -276,10 +276,6 @@ func (c *Catalog) dropBucket(ctx context.Context, b *Bucket) error {
 			}
 		}
 	}
-	access, err := c.DB.Get(ctx, metadb.DirectoryShard, row.AccessKey(b.ID[:]))
-	if err != nil {
-		return err
-	}
 	key := row.BucketKey(b.Name)
 	txn := &meta.Txn{
 		Conds:   []meta.Cond{{Key: key, Kind: meta.CondVersion, Version: b.Version}},
@@ -292,9 +288,6 @@ func (c *Catalog) dropBucket(ctx context.Context, b *Bucket) error {
 	c.Forget(b.Name)
 	if c.Dropped != nil {
 		c.Dropped(b)
-	}
-	if access != nil {
-		c.dropAccess(ctx, b)
 	}
 	for _, pt := range b.Partitions() {
 		if pt.GuardID != 0 { // an error leaves a few bytes behind

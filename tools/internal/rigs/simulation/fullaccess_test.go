@@ -35,6 +35,14 @@ func (h *histories) recoverFromFullDisks() {
 	h.restoreFindings(found)
 }
 
+// sweepAccess returns how many copies of access settings a turn of the sweep leaves.
+func (h *histories) sweepAccess() int {
+	_, _ = store.AccessSweeper(h.s3.Jobs()).Round(h.ctx) // it fails on full disks
+	copies, err := h.rows.Scan(h.ctx, 0, meta.ScanRequest{Start: row.AccessKey(nil), End: row.Successor(row.AccessKey(nil))})
+	must(err)
+	return len(copies.Rows)
+}
+
 func onOneAndThreeHosts(t *testing.T, do func(*histories)) {
 	for name, shape := range map[string]Shape{"one disk": oneDisk, "three hosts": threeHosts} {
 		t.Run(name, func(t *testing.T) { runHistories(t, shape, do) })
@@ -49,8 +57,8 @@ func TestABucketPolicyThatIsDeletedOnFullDisksStaysDeleted(t *testing.T) {
 			must(h.s3.PutSetting(h.ctx, name, "tagging", []byte("tags")))
 		}
 		must(h.s3.DeleteBucket(h.ctx, "gone"))
-		if copies, err := h.rows.Scan(h.ctx, 0, meta.ScanRequest{Start: row.AccessKey(nil), End: row.Successor(row.AccessKey(nil))}); len(copies.Rows) != 3 {
-			h.t.Errorf("three buckets have %d copies of their access settings: %v", len(copies.Rows), err)
+		if left := h.sweepAccess(); left != 0 {
+			h.t.Errorf("%d copies of access settings stay although the journal has them", left)
 		}
 		h.wait(health.JournalLagMax)
 		h.cram(1)
@@ -104,7 +112,12 @@ func TestTheCopyOfABucketsAccessStaysUntilTheJournalHasItsDeletion(t *testing.T)
 		h.cram(1)
 		must(h.s3.With(store.CallOptions{Removal: true}).PutSetting(h.ctx, "deleted", "policy", nil))
 		must(h.s3.DeleteBucket(h.ctx, "deleted"))
-		h.wait(health.JournalLagMax)
+		for range 2 { // before and after the journal learns it
+			if left := h.sweepAccess(); left != 1 {
+				h.t.Errorf("the sweep leaves %d copies", left)
+			}
+			h.wait(health.JournalLagMax)
+		}
 		h.recoverFromFullDisks()
 		if got, err := h.s3.Setting(h.ctx, "deleted", "policy"); err != nil || got != nil {
 			h.t.Errorf("the bucket comes back with the policy %q: %v", got, err)
