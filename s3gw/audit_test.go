@@ -31,7 +31,7 @@ type watchedRows struct {
 	meta.Store
 	t                 *testing.T
 	changes, recorded atomic.Int64
-	full              atomic.Bool
+	full, unsaved     atomic.Bool
 	content           *heap // of the store that has these rows, if a test needs it
 }
 
@@ -66,6 +66,9 @@ func (c watchedCalls) Commit(ctx context.Context, opts meta.Options, shard ashla
 		m.changes.Add(1)
 		if writes(row.KindAudit) {
 			m.recorded.Add(1)
+		}
+		if m.unsaved.Load() {
+			return meta.Unsaved("shard 0")
 		}
 	}
 	return err

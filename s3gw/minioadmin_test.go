@@ -328,6 +328,28 @@ func TestCredentialsFromMCEnd(t *testing.T) {
 	}
 }
 
+func TestARepeatedRevocationByMCSaysThatItIsNotSaved(t *testing.T) {
+	w, rows := minioTown(t)
+	w.mcUser(t, "ann", "readwrite", "readonly")
+	w.mc(t, rootOfHome, "PUT", "update-group-members", `{"group":"g","members":["ann"]}`).has(t, 200)
+	for _, c := range []struct {
+		method, target, body string
+		saved                int
+	}{
+		{"POST", "idp/builtin/policy/detach", sealed + `{"policies":["readwrite"],"user":"ann"}`, 400},
+		{"PUT", "set-user-or-group-policy?userOrGroup=ann&policyName=&isGroup=false", "", 200},
+		{"PUT", "update-group-members", `{"group":"g","members":["ann"],"isRemove":true}`, 200},
+		{"PUT", "set-user-status?accessKey=ann&status=disabled", "", 200},
+	} {
+		rows.unsaved.Store(true)
+		for range 2 {
+			w.mc(t, rootOfHome, c.method, c.target, c.body).has(t, 507, "ChangeNotSaved")
+		}
+		rows.unsaved.Store(false)
+		w.mc(t, rootOfHome, c.method, c.target, c.body).has(t, c.saved)
+	}
+}
+
 func TestServiceAccounts(t *testing.T) {
 	w, _ := minioTown(t)
 	w.fill(t, rootOfHome)

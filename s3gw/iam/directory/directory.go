@@ -30,6 +30,7 @@
 //	'i' 'f' id                FallbackKey    wrapped with the root secret
 //	'e' "fallback " id        FallbackKey    as it is; the journal leaves it out
 //	'i' 'w' 0                 see package keyring
+//	'i' '?' 0                 never written, only deleted (saved.go)
 //	'A' 'k' access-key        DeletedKey     for the audit log; stays after the deletion of the user and account
 //	'A' 'k' ' ' hash(key)     DeletedKey     without a holder: what remains of older generated keys
 //	'A' 'k' "  " A ' ' key    RevokedSecrets keep a program from bringing a key back (revoked.go); A is in hex

@@ -154,8 +154,11 @@ func attachPolicies(c *call) (any, error) {
 		return nil, err
 	}
 	list, err := c.named(a, "Attach")
-	if list = without(list, a.has); err != nil || len(list) == 0 {
-		return nil, cmp.Or(err, errNoChange)
+	if err != nil {
+		return nil, err
+	}
+	if list = without(list, a.has); len(list) == 0 {
+		return nil, cmp.Or(c.Directory.ConfirmSaved(c.ctx), errNoChange)
 	}
 	return c.changeReport("policiesAttached", list), c.relink(a, list, nil)
 }
@@ -166,8 +169,11 @@ func detachPolicies(c *call) (any, error) {
 		return nil, err
 	}
 	list, err := c.named(a, "Detach")
-	if list = without(list, without(list, a.has)); err != nil || len(list) == 0 {
-		return nil, cmp.Or(err, errNoChange)
+	if err != nil {
+		return nil, err
+	}
+	if list = without(list, without(list, a.has)); len(list) == 0 {
+		return nil, cmp.Or(c.Directory.ConfirmSaved(c.ctx), errNoChange)
 	}
 	return c.changeReport("policiesDetached", list), c.relink(a, nil, list)
 }
@@ -194,7 +200,7 @@ func setPolicies(c *call) (any, error) {
 	}
 	attach, detach := without(list, a.has), without(a.has, list)
 	if len(attach)+len(detach) == 0 {
-		return nil, nil
+		return nil, c.Directory.ConfirmSaved(c.ctx)
 	}
 	return nil, c.relink(a, attach, detach)
 }

@@ -54,9 +54,12 @@ func updateGroupMembers(c *call) (any, error) {
 	var unsaved error
 	for _, p := range members {
 		err := c.Directory.Leave(c.ctx, c.account, p.name, g.name)
+		if is(err, s3.NoSuchEntity) {
+			err = c.Directory.ConfirmSaved(c.ctx)
+		}
 		if meta.IsUnsaved(err) { // the others must lose their access too
 			unsaved = err
-		} else if err != nil && !is(err, s3.NoSuchEntity) {
+		} else if err != nil {
 			return nil, err
 		}
 	}
