@@ -15,6 +15,7 @@ import (
 	"ashlar/s3gw/replication"
 	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/internal/provision"
+	"ashlar/tools/internal/provision/iamsync"
 	"ashlar/tools/signed"
 )
 
@@ -86,8 +87,9 @@ func (c *container) provision(ctx context.Context) (finished bool) {
 	}
 	ask, end := provision.Operator(connect.Target{})
 	defer end()
+	var unsaved iamsync.Unsaved
 	for n := 0; ctx.Err() == nil; n++ {
-		result, err := c.env.provision.Apply(ctx, provision.Cluster{Gateway: c.rootClient(), Ask: ask})
+		result, err := c.env.provision.Apply(ctx, provision.Cluster{Gateway: c.rootClient(), Ask: ask, Unsaved: &unsaved})
 		if len(result.Changes) > 0 {
 			c.Say("ASHLAR_PROVISION_FILE: %s", result.Summary())
 		}

@@ -16,6 +16,7 @@ import (
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3client"
 	"ashlar/tools/internal/importer/importplan"
+	"ashlar/tools/internal/provision/iamsync"
 	"ashlar/tools/signed"
 )
 
@@ -168,12 +169,13 @@ func (im *Import) Run(ctx context.Context) (err error) {
 	}
 	im.inDoubt = slices.ContainsFunc(buckets, (*bucket).isInDoubt)
 	im.findInterrupted(ctx)
+	var unsaved iamsync.Unsaved                 // the buckets may have access to take away too
 	if part := im.opt.Identities; part != nil { // first, so that no revoked key reads what this run copies
-		if err := part.Apply(ctx, im.plan); err != nil {
+		if err := unsaved.Keep(part.Apply(ctx, im.plan)); err != nil {
 			return err
 		}
 	}
-	if err := im.importBuckets(ctx, buckets); err != nil {
+	if err := unsaved.Join(im.importBuckets(ctx, buckets)); err != nil {
 		return err
 	}
 	// If the URL has led to another store in between, the run must not pass for a success.

@@ -33,8 +33,9 @@ type Cluster struct {
 	Gateway signed.Client
 	// Ask must reach the gateway's cluster. It is nil if the caller is not an operator.
 	Ask Ask
-
-	unsaved *iamsync.Unsaved // set by Apply, for all its rounds
+	// Unsaved may be nil. A caller that repeats Apply passes the same one, because a later run no longer sees a
+	// change that is in effect but not saved.
+	Unsaved *iamsync.Unsaved
 }
 
 // Operator returns an Ask for one goroutine, which connects when it is first used.
@@ -154,7 +155,7 @@ func (f *File) Diff(ctx context.Context, c Cluster) (*Result, error) {
 // Apply makes the cluster match the file. After an error, the result has the changes made so far.
 func (f *File) Apply(ctx context.Context, c Cluster) (*Result, error) {
 	result, reported := &Result{Changes: []Change{}}, map[string]bool{}
-	c.unsaved = new(iamsync.Unsaved)
+	c.Unsaved = cmp.Or(c.Unsaved, new(iamsync.Unsaved))
 	err := s3client.Retry(ctx, roundsMax, firstPause, Transient, func() error {
 		steps, err := f.plan(ctx, c, false)
 		if len(steps) == 0 {
@@ -162,7 +163,7 @@ func (f *File) Apply(ctx context.Context, c Cluster) (*Result, error) {
 		}
 		var unusable error
 		for _, s := range steps {
-			if err := c.unsaved.Keep(s.do()); err != nil && s.when == iamsync.Replicating {
+			if err := c.Unsaved.Keep(s.do()); err != nil && s.when == iamsync.Replicating {
 				unusable = cmp.Or(unusable, s.fail(err)) // the other buckets' rules need not wait
 			} else if err != nil {
 				return s.fail(err)
@@ -176,7 +177,7 @@ func (f *File) Apply(ctx context.Context, c Cluster) (*Result, error) {
 		}
 		return steps[0].fail(iamsync.ErrUnsettled) // unless the next round finds no difference
 	})
-	return result, c.unsaved.Join(f.explain(err))
+	return result, c.Unsaved.Join(f.explain(err))
 }
 
 func (s step) fail(err error) error {

@@ -51,7 +51,7 @@ func (p *plan) identities(ctx context.Context) error {
 		if err := ids.checkOwner(s.Change); err != nil {
 			return ids.explainProblem(iamsync.Problem{Subject: s.Subject, Err: err})
 		}
-		p.add(s.Phase, ids.positionOf(s.Subject), ids.describe(s.Change), func() error { return planned.Do(ctx, s, p.unsaved) })
+		p.add(s.Phase, ids.positionOf(s.Subject), ids.describe(s.Change), func() error { return planned.Do(ctx, s, p.Unsaved) })
 	}
 	return nil
 }

@@ -107,12 +107,16 @@ func (u *Unsaved) Keep(err error) error {
 	return nil
 }
 
-// Join adds what Keep has kept to the result of a run.
+// Join adds what Keep has kept to the result of a run. Beside another error it is only text: that one has ended
+// the run, and decides whether to repeat it.
 func (u *Unsaved) Join(err error) error {
-	if u.first == nil {
+	switch {
+	case u.first == nil:
 		return err
+	case err != nil:
+		return fmt.Errorf("%w\nat least one change is not saved: %v", err, u.first)
 	}
-	return errors.Join(err, fmt.Errorf("at least one change is not saved: %w", u.first))
+	return fmt.Errorf("at least one change is not saved: %w", u.first)
 }
 
 // Do sends the step's requests, and stops at the first that takes no effect.
