@@ -10,7 +10,7 @@
 //   - timedpath looks up paths on file systems that may hang.
 //   - accesskey finds the access key that the caller of a command has named.
 //   - webproxy decides which HTTP requests go through a proxy.
-//   - pebblecompact schedules the compactions of Pebble stores.
+//   - pebblecompact schedules the compactions of Pebble stores, and pebbledir holds their directories.
 //   - secrets keeps a container's secrets in memory, and seals its key files.
 //
 // Agreements between services and commands:

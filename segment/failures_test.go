@@ -322,7 +322,7 @@ func (d *disk) freezeIndex() {
 	x := d.log.index
 	err := x.db.Close()
 	if err == nil {
-		x.db, err = pebble.Open(d.opt.IndexDir, &pebble.Options{FS: d.fs, ReadOnly: true, Logger: pebbleLogger{d.log.opt.Log}})
+		x.db, err = pebble.Open(d.opt.IndexDir, &pebble.Options{FS: d.fs, Lock: x.dir.Lock, ReadOnly: true, Logger: pebbleLogger{d.log.opt.Log}})
 	}
 	if err != nil {
 		d.Fatal(err)
@@ -370,7 +370,7 @@ func TestOpenNamesAnIndexDirectoryThatFails(t *testing.T) {
 		d.log.Close()
 		opt := d.opt
 		opt.hooks.fs = errorfs.Wrap(d.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if op.Kind == kind && op.Path == opt.IndexDir {
+			if op.Kind == kind && strings.HasPrefix(op.Path, opt.IndexDir) {
 				return errorfs.ErrInjected
 			}
 			return nil

@@ -17,6 +17,7 @@ import (
 
 	"ashlar"
 	"ashlar/internal/pebblecompact"
+	"ashlar/internal/pebbledir"
 	"ashlar/segment/format"
 )
 
@@ -122,6 +123,7 @@ func (id identity) encode() []byte {
 
 type index struct {
 	db     *pebble.DB
+	dir    *pebbledir.Dir
 	opened *openings
 	// damaged is called, from any goroutine, when Pebble meets a bad checksum
 	// after the log was opened. Before that the caller sees the error.
@@ -145,11 +147,19 @@ const pebbleFormat = pebble.FormatValueSeparation
 // openIndex opens or makes the index. On any damage it makes a new, empty one:
 // the identity is then missing and the log rebuilds it. A directory that
 // another log has open is refused untouched.
-func openIndex(dir string, fs vfs.FS, cacheBytes int64, log *slog.Logger) (*index, error) {
+func openIndex(dir string, fs vfs.FS, cacheBytes int64, log *slog.Logger) (_ *index, err error) {
 	x := &index{}
+	if x.dir, err = pebbledir.Hold(fs, dir); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			x.dir.Lock.Close()
+		}
+	}()
 	open := func() (*pebble.DB, error) {
 		opt := &pebble.Options{
-			FS: fs, FormatMajorVersion: pebbleFormat, Logger: pebbleLogger{log},
+			FS: fs, Lock: x.dir.Lock, FormatMajorVersion: pebbleFormat, Logger: pebbleLogger{log},
 			// Pebble takes the memory of its memtables out of the cache, which they would fill.
 			CacheSize: cacheBytes + memTables*memTableBytes, MaxOpenFiles: 200,
 			MemTableSize: memTableBytes, MemTableStopWritesThreshold: memTables,
@@ -166,26 +176,13 @@ func openIndex(dir string, fs vfs.FS, cacheBytes int64, log *slog.Logger) (*inde
 		}
 		return pebble.Open(dir, opt)
 	}
-	if err := fs.MkdirAll(dir, 0o755); err != nil {
-		return nil, err
-	}
-	lock, err := pebble.LockDirectory(dir, fs)
-	if err != nil {
-		return nil, err
-	}
-	if err := lock.Close(); err != nil {
-		return nil, err
-	}
 	if err := removeRemains(dir, fs); err != nil {
 		return nil, err
 	}
 	db, err := open()
 	if err != nil {
 		log.Warn("segment: the index cannot be opened and is rebuilt", "dir", dir, "error", err)
-		if err := fs.RemoveAll(dir); err != nil {
-			return nil, err
-		}
-		if err := fs.MkdirAll(dir, 0o755); err != nil {
+		if err := x.dir.Empty(); err != nil {
 			return nil, err
 		}
 		if db, err = open(); err != nil {
@@ -239,7 +236,16 @@ var filter = bloom.FilterPolicy(10)
 
 func uncompressed() *sstable.CompressionProfile { return sstable.NoCompression }
 
-func (x *index) close() error { return errors.Join(x.db.Close(), x.opened.file.Close()) }
+func (x *index) close() error {
+	return errors.Join(x.db.Close(), x.opened.file.Close(), x.dir.Lock.Close())
+}
+
+// discard closes and removes an index. What it cannot write any more is not missed.
+func (x *index) discard() error {
+	x.db.Close()
+	x.opened.file.Close()
+	return errors.Join(x.dir.Empty(), x.dir.Lock.Close())
+}
 
 func (x *index) corruption(info pebble.DataCorruptionInfo) {
 	if tell := x.damaged.Load(); tell != nil {

@@ -230,14 +230,11 @@ func (r *recovery) renewIndex() error {
 	for i := range l.table {
 		r.asideChanged = r.asideChanged || l.table[i].wasSetAside()
 	}
-	l.index.close() // what it cannot write any more is not missed
+	err := l.index.discard()
 	l.index = nil
-	fs := l.opt.hooks.fs
-	if err := fs.RemoveAll(l.opt.IndexDir); err != nil {
-		return err
+	if err == nil {
+		l.index, err = openIndex(l.opt.IndexDir, l.opt.hooks.fs, l.opt.IndexCacheBytes, l.opt.Log)
 	}
-	var err error
-	l.index, err = openIndex(l.opt.IndexDir, fs, l.opt.IndexCacheBytes, l.opt.Log)
 	return err
 }
 

@@ -62,6 +62,7 @@ import (
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
 	"ashlar/internal/pebblecompact"
+	"ashlar/internal/pebbledir"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
@@ -156,6 +157,7 @@ type Queue struct {
 	cfg    Config
 	find   *locate.Finder
 	db     *pebble.DB
+	dir    *pebbledir.Dir
 	limit  *rate.Limiter
 	cancel context.CancelFunc
 	done   chan struct{} // closed when the worker has ended
@@ -219,14 +221,21 @@ func Open(cfg Config) (*Queue, error) {
 		flushNow: make(chan struct{}, 1), flusherDone: make(chan struct{}),
 	}
 	q.nextFlush.Store(newFlush())
+	if info, err := cfg.FS.Stat(cfg.Dir); err == nil && !info.IsDir() {
+		_ = cfg.FS.Remove(cfg.Dir) // if it stays, Hold fails
+	}
+	var err error
+	if q.dir, err = pebbledir.Hold(cfg.FS, cfg.Dir); err != nil {
+		return nil, ashlar.E("repair: open", cfg.Dir, ashlar.Unavailable, err)
+	}
 	if err := q.openStore(); err != nil {
 		// The list is expendable: whoever misses a piece is asked again.
 		cfg.Log.Error("repair: the queue cannot be read and is reset; every piece is checked within a day", "dir", cfg.Dir, "error", err)
-		if err = cfg.FS.RemoveAll(cfg.Dir); err == nil {
+		if err = q.dir.Empty(); err == nil {
 			err = q.openStore()
 		}
 		if err != nil {
-			return nil, ashlar.E("repair: open", cfg.Dir, ashlar.Unavailable, err)
+			return nil, ashlar.E("repair: open", cfg.Dir, ashlar.Unavailable, errors.Join(err, q.dir.Lock.Close()))
 		}
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(cmp.Or(cfg.Values, context.Background())))
@@ -242,7 +251,7 @@ func (q *Queue) openStore() error {
 	q.mu.handedOff = handedOffPieces{stripes: map[diskSet]int{}, samples: map[diskSet]*sample{}}
 	q.mu.stripes, q.mu.unreadable, q.mu.pieces = map[ashlar.StripeID]*job{}, map[ashlar.StripeID]string{}, 0
 	opts := &pebble.Options{
-		FS: q.cfg.FS, MemTableSize: ashlar.MiB, CacheSize: ashlar.MiB, MaxOpenFiles: 32, Logger: quiet{},
+		FS: q.cfg.FS, Lock: q.dir.Lock, MemTableSize: ashlar.MiB, CacheSize: ashlar.MiB, MaxOpenFiles: 32, Logger: quiet{},
 		// Named, so that a newer Pebble does not lock the release before out.
 		FormatMajorVersion: pebble.FormatValueSeparation,
 		EventListener: &pebble.EventListener{DataCorruption: func(info pebble.DataCorruptionInfo) { // the default ends the process
@@ -440,7 +449,7 @@ func (q *Queue) Close() error {
 		return nil
 	}
 	q.mu.closed = true
-	if err := q.db.Close(); err != nil {
+	if err := errors.Join(q.db.Close(), q.dir.Lock.Close()); err != nil {
 		return ashlar.E("repair: close", q.cfg.Dir, ashlar.Unavailable, err)
 	}
 	return nil

@@ -29,6 +29,21 @@ func TestAQueueIsResetWithoutALogOrAFileSystemInItsConfig(t *testing.T) {
 	}
 }
 
+func TestAQueueThatIsInUseIsNotReset(t *testing.T) {
+	cfg := Config{Dir: t.TempDir(), Maps: func() *topology.Map { return nil }}
+	q, err := Open(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer q.Close()
+	if _, err := Open(cfg); err == nil {
+		t.Error("it is opened twice")
+	}
+	if store, err := pebble.Peek(cfg.Dir, q.cfg.FS); err != nil || !store.Exists {
+		t.Errorf("its files are gone: %v", err)
+	}
+}
+
 func TestRepairsContinueIfTheQueueCannotBeWritten(t *testing.T) {
 	play(t, "", func(t *testing.T, s *scene) {
 		s.open()

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
+	"ashlar/internal/pebbledir"
 )
 
 // A damaged store.
@@ -140,6 +141,10 @@ func (h *Host) openStore() (*core, error) {
 			h.log.Error("the metadata store cannot be opened", "code", "meta-store-damaged", "error", err)
 		}
 	}
+	dir, err := pebbledir.Hold(fs, h.cfg.Dir) // the files of a store that is in use may look damaged
+	if err != nil {
+		return nil, err
+	}
 	aside := h.cfg.Dir + asideSuffix
 	for n := 2; ; n++ { // an earlier one may be all that is left of a shard
 		if _, err := fs.Stat(aside); err != nil {
@@ -149,7 +154,7 @@ func (h *Host) openStore() (*core, error) {
 	}
 	h.log.Error("the metadata store is damaged; it is renamed, and its replicas are copied from other hosts; if there are none, run `ashlar recover`",
 		"code", "meta-store-damaged", "dir", h.cfg.Dir, "kept", aside)
-	if err := fs.Rename(h.cfg.Dir, aside); err != nil {
+	if err := errors.Join(fs.Rename(h.cfg.Dir, aside), dir.Lock.Close()); err != nil {
 		return nil, err
 	}
 	h.failed.Store(nil)

@@ -377,6 +377,19 @@ func TestEachDamagedStoreIsKeptUnderItsOwnName(t *testing.T) {
 	}
 }
 
+func TestAStoreThatIsInUseIsNotPutAside(t *testing.T) {
+	d := &damagedStart{fs: vfs.NewMem(), peers: true}
+	h := d.mustOpen(t)
+	defer h.stop()
+	must(t, h.mark(damagedMark))
+	if _, err := d.open(t); err == nil {
+		t.Error("it is opened twice")
+	}
+	if names, err := d.fs.List("/"); len(names) != 1 {
+		t.Errorf("directories %v: %v", names, err)
+	}
+}
+
 func TestADamagedStoreWithoutReplicasIsPutAside(t *testing.T) {
 	h := newStepped(t, 2, 1).on(2)
 	h.restart()
