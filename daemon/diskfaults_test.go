@@ -47,7 +47,7 @@ func TestALateClearKeepsFindingsWithoutACount(t *testing.T) {
 
 func TestTheLogNamesADiskByItsLabel(t *testing.T) {
 	w := newWatched(t)
-	w.close()
+	w.disks = w.again(t)
 	var log strings.Builder
 	w.log = slog.New(slog.NewTextHandler(&log, nil))
 	disk, err := w.openDevice(t.Context(), &slot{name: "h/d07", path: w.cfg.Disks[0]})

@@ -8,6 +8,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/internal/diskfaults"
+	"ashlar/diskmgr"
 	diskhealth "ashlar/diskmgr/health"
 	"ashlar/internal/diskstate"
 	"ashlar/placement/client"
@@ -135,6 +136,9 @@ func (s *slot) outageLocked() (diskstate.State, string) {
 		return diskstate.Failed, why
 	}
 	if s.out == diskstate.Healthy && s.hung != "" {
+		if s.hasLocked(diskmgr.SecondPath) {
+			return diskstate.Hanging, s.hung + cannotFailOver
+		}
 		return diskstate.Hanging, s.hung
 	}
 	return s.out, s.reason

@@ -57,6 +57,7 @@ type disks struct {
 	missing     func(stripe.Missed) bool // takes pieces that a disk lost; false: not yet
 	opening     opening
 	erased      erasedDisks
+	clones      clones
 	machine     Machine // zero on a real one
 	maps        func() *topology.Map
 	configured  func() []string // see Options.Disks
@@ -125,6 +126,11 @@ type slot struct {
 	latency              recentLatency
 	hungSince, labelRead time.Time // see readableLocked
 
+	// See diskpaths.go.
+	opens      ashlar.DiskID // while it is being opened
+	others     []otherPath
+	drivePaths []string // those that were shown to lead to its drive, as of its last closing
+
 	file        os.FileInfo // what path led to at the last opening
 	setBackFrom uint64      // see segment.Log.SetBackFrom; 0 once it is reported
 }
@@ -141,11 +147,7 @@ func openDisks(ctx context.Context, d *disks) error {
 		d.log.Warn("this kernel does not give the engine that is configured", "engine", d.cfg.Engine, "instead", use, "error", why)
 	}
 	d.forgetReleased()
-	paths, named := d.places(ctx)
-	for i, path := range paths {
-		s := &slot{name: fmt.Sprintf("%s/d%02d", d.cfg.Name, i+1), path: path, named: named[path]}
-		d.slots = append(d.slots, s)
-	}
+	d.slots = d.startSlots(ctx)
 	errs, opened := d.openAll(ctx)
 	if opened == 0 {
 		d.close()
@@ -176,8 +178,12 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 		below = d.drivesOf(s.path)
 		file, _ = timedpath.Stat(s.path) // without it, searches read the label
 	}
+	if err != nil {
+		s.releasePaths()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.opens = ashlar.DiskID{}
 	if err != nil {
 		if s.opened == nil || !errors.Is(err, syscall.EIO) { // a device that is still dead keeps the cause of its failure
 			s.reason = err.Error()
@@ -273,6 +279,9 @@ func (d *disks) accept(s *slot, l label.Label) error {
 	}
 	if d.loanOf(l.Disk) != diskloan.None {
 		return ashlar.E("daemon: open disk", s.path, ashlar.Busy, errors.New(placehealth.Borrowed))
+	}
+	if err := d.reserve(s, l.Disk); err != nil {
+		return err
 	}
 	d.loadFaults(s, l.Disk)
 	if diskmgr.InDirectory(s.path) {
@@ -427,7 +436,7 @@ func (d *disks) unused() (all []string) {
 		}
 		s.mu.Unlock()
 	}
-	return all
+	return append(all, d.clones.reports()...)
 }
 
 // scrubbed says how the scrub of a disk stands; a failed one has none.

@@ -44,7 +44,7 @@ func (d *disks) watch(ctx context.Context, s *slot) {
 		d.applyClear(s)
 		off := d.switchedOff(s)
 		s.mu.Lock()
-		disk, wal := s.disk, s.wal
+		disk, wal, newPath := s.disk, s.wal, s.hasLocked(diskmgr.Unknown)
 		s.mu.Unlock()
 		switch {
 		case disk == nil && !off && s.fault.Dead():
@@ -62,7 +62,7 @@ func (d *disks) watch(ctx context.Context, s *slot) {
 				s.faults.SetBay(diskmgr.BayOf("/", s.path))
 			}
 			plugs := atomic.LoadUint64(&d.plugs)
-			due := time.Since(probedAt) >= probeEvery && !d.eventsOnly || plugs != s.probed
+			due := time.Since(probedAt) >= probeEvery && !d.eventsOnly || plugs != s.probed || newPath
 			if due {
 				probedAt, s.probed = tick, plugs
 			}
@@ -84,6 +84,7 @@ func (d *disks) updateMode(ctx context.Context, s *slot, disk *diskmgr.Disk, wal
 		if !d.checkContent(ctx, s, disk, wal) {
 			return
 		}
+		d.checkPaths(ctx, s, disk)
 	}
 	switch state, why, _ := disk.Health(); {
 	case state == diskhealth.Failed:
@@ -91,6 +92,9 @@ func (d *disks) updateMode(ctx context.Context, s *slot, disk *diskmgr.Disk, wal
 		s.countOutage()
 		d.retire(s, why)
 		s.retry.schedule()
+		if s.drivePaths != nil {
+			s.sought-- // search at once
+		}
 	case newlyFenced && s.out == diskstate.Healthy:
 		if state == diskhealth.Fenced {
 			s.countOutage()
@@ -152,6 +156,7 @@ func (d *disks) retireAs(s *slot, state diskstate.State, why string) {
 	if err := errors.Join(wal.Close(), disk.Close()); err != nil {
 		d.log.Warn("close disk", "disk", s.name, "error", err)
 	}
+	s.releasePaths() // last: a command that has borrowed the disk may wait at any of them
 }
 
 // routeLocked gives a disk the requests that it can serve now. One on which I/O hangs gets them back

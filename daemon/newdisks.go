@@ -114,17 +114,24 @@ func (d *disks) findNew(ctx context.Context) (found []arrival) {
 	d.mu.Lock()
 	pending, count := slices.Clone(d.opening.arrivals), len(d.slots)
 	d.mu.Unlock()
-	paths, _, _ := diskmgr.PlacesInTime(d.patterns())
+	paths, named, _ := diskmgr.PlacesInTime(d.patterns())
+	d.clones.keepOnly(paths)
 	paths = slices.DeleteFunc(paths, func(path string) bool {
 		return d.taken(path) || d.isOpen(path) || slices.ContainsFunc(pending, func(a arrival) bool { return a.path == path })
 	})
 	located := d.locate(ctx, paths)
 	for _, id := range slices.SortedFunc(maps.Keys(located), func(a, b ashlar.DiskID) int { return slices.Compare(a[:], b[:]) }) {
-		if d.has(id) || slices.ContainsFunc(pending, func(a arrival) bool { return a.id == id }) {
+		if s := d.slotOf(id); s != nil {
+			s.addPaths(located[id])
+			continue
+		}
+		if slices.ContainsFunc(pending, func(a arrival) bool { return a.id == id }) {
 			continue
 		}
 		name := fmt.Sprintf("%s/d%02d", d.cfg.Name, count+len(pending)+len(found)+1)
-		found = append(found, arrival{id, located[id], &slot{name: name, path: located[id]}})
+		s := &slot{name: name, path: d.choosePath(located[id], named)}
+		s.addPaths(located[id])
+		found = append(found, arrival{id, s.path, s})
 	}
 	d.findErased()
 	d.mu.Lock()
@@ -150,7 +157,7 @@ func (d *disks) admit(ctx context.Context, a arrival) bool {
 }
 
 // claimed opens the device of a slot that had no disk of ours, if it has one now. It drops the slot
-// of a path that the configuration has stopped naming.
+// of a path that the configuration has stopped naming, or that leads to the disk of another slot.
 func (d *disks) claimed(ctx context.Context, s *slot) {
 	path := diskmgr.FileOfInTime(s.path) // a directory may have been mounted since
 	if _, named, _ := diskmgr.PlacesInTime(d.patterns()); s.named && !named[path] {
@@ -161,7 +168,8 @@ func (d *disks) claimed(ctx context.Context, s *slot) {
 	s.path = path
 	s.mu.Unlock()
 	for id := range d.locate(ctx, []string{s.path}) {
-		if d.has(id) {
+		if d.slotOf(id) != nil {
+			d.drop(s) // findNew looks after the other paths of a disk
 			return
 		}
 		if err := d.open(ctx, s); err != nil {

@@ -2,7 +2,7 @@ package daemon
 
 import (
 	"context"
-	"os"
+	"fmt"
 	"slices"
 	"sync/atomic"
 
@@ -23,23 +23,32 @@ func (d *disks) patterns() []string {
 	return d.cfg.Disks
 }
 
-// places returns where the host's disks are looked for at start: every path that
-// the configuration names, and of what its globs match, or "auto" finds, the
-// disks of this cluster.
-func (d *disks) places(ctx context.Context) (paths []string, named map[string]bool) {
-	paths, named, _ = diskmgr.PlacesInTime(d.patterns())
-	located := d.locate(ctx, paths)
-	wanted := map[string]bool{}
-	for _, path := range located {
-		wanted[path] = true
+// startSlots returns the slots that the host starts with: one for each disk of this cluster, and one for each path
+// that the configuration names and that has none.
+func (d *disks) startSlots(ctx context.Context) (slots []*slot) {
+	paths, named, _ := diskmgr.PlacesInTime(d.patterns())
+	chosen, labelled := map[string][]diskmgr.Sighting{}, map[string]bool{}
+	for _, all := range d.locate(ctx, paths) {
+		chosen[d.choosePath(all, named)] = all
+		for _, s := range all {
+			labelled[s.Path] = true
+		}
 	}
-	return slices.DeleteFunc(paths, func(p string) bool { return !named[p] && !wanted[p] }), named
+	for _, path := range paths {
+		if chosen[path] != nil || named[path] && !labelled[path] {
+			s := &slot{name: fmt.Sprintf("%s/d%02d", d.cfg.Name, len(slots)+1), path: path, named: named[path]}
+			s.addPaths(chosen[path])
+			slots = append(slots, s)
+		}
+	}
+	return slots
 }
 
-// locate returns where the disks of this cluster are among the paths.
-func (d *disks) locate(ctx context.Context, paths []string) map[ashlar.DiskID]string {
-	located, unlabelled := diskmgr.LocateThrough(ctx, paths, d.cluster, d.machine.Device)
+// locate returns where the disks of this cluster are among the paths, without their known clones.
+func (d *disks) locate(ctx context.Context, paths []string) map[ashlar.DiskID][]diskmgr.Sighting {
+	located, unlabelled := diskmgr.Survey(ctx, paths, d.cluster, d.machine.Device)
 	d.erased.noteSearch(paths, unlabelled)
+	d.clones.sift(paths, located)
 	return located
 }
 
@@ -50,7 +59,7 @@ func (d *disks) isOpen(path string) bool {
 	return err == nil && slices.ContainsFunc(d.all(), func(s *slot) bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return s.disk != nil && os.SameFile(s.file, file)
+		return s.leadsToLocked(file)
 	})
 }
 
@@ -67,12 +76,12 @@ func (d *disks) watchPlugs(ctx context.Context) {
 }
 
 // seek looks for a disk that is out of service and takes it in again, wherever
-// it is now. One that was pulled and put back is opened at once, one that has
+// it is now. One that was pulled and put back, or has lost one of two paths, is opened at once, one that has
 // failed in its place when its retry is due, and one with another owner is not.
 // N counts the looks of the slot's watcher, who alone calls seek.
 func (d *disks) seek(ctx context.Context, s *slot, n int) {
 	s.mu.Lock()
-	id, path := s.id, s.path
+	id := s.id
 	s.mu.Unlock()
 	plugs, retry := atomic.LoadUint64(&d.plugs), s.retry.due()
 	if (n%seekEvery != 0 || d.eventsOnly) && plugs == s.sought && (!retry || d.eventsOnly) {
@@ -88,10 +97,9 @@ func (d *disks) seek(ctx context.Context, s *slot, n int) {
 	}
 	paths, _, _ := diskmgr.PlacesInTime(d.patterns())
 	paths = slices.DeleteFunc(paths, d.isOpen)
-	at, found := d.locate(ctx, paths)[id]
-	if !found {
+	if found := d.locate(ctx, paths)[id]; found == nil {
 		s.missed = true
-	} else if s.missed || at != path || retry {
+	} else if at := s.nextPath(found, retry); at != "" {
 		d.reopen(ctx, s, at)
 	}
 }

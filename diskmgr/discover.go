@@ -270,8 +270,14 @@ func clusterText(l label.Label) string {
 }
 
 // ConsentName is what --accept-erasure must name to mean this device: its
-// serial number or, where it has none (loop devices, files), its name.
-func ConsentName(d probe.Device) string { return cmp.Or(d.Serial, d.Name) }
+// serial number or, where it has none (loop devices, files), its name. If
+// another drive has that serial number too, it is the WWN or else the name.
+func ConsentName(d probe.Device) string {
+	if d.SharedSerial {
+		return cmp.Or(strings.TrimPrefix(d.WWN, "0x"), d.Name)
+	}
+	return cmp.Or(d.Serial, d.Name)
+}
 
 // factsOf returns what the machine says of the device or file at path.
 func factsOf(root fs.FS, path string) (probe.Device, error) {
@@ -294,7 +300,7 @@ func factsOf(root fs.FS, path string) (probe.Device, error) {
 	}
 	d.Name = filepath.Base(target)
 	if known, ok := probe.Lookup(root, d.Name); ok {
-		known.Path = path
+		known.Path, known.SharedSerial = path, sharesSerial(root, known)
 		return known, nil
 	}
 	if probe.Stacked(d.Name) {

@@ -15,3 +15,14 @@ func TestASerialNumberIdentifiesADriveAtAnyPath(t *testing.T) {
 		t.Error("another drive at its path is mistaken for it")
 	}
 }
+
+func TestASharedSerialNumberIdentifiesNoDrive(t *testing.T) {
+	volume := probe.Device{Name: "sda", Serial: "A", WWN: "0x61", SharedSerial: true}
+	if identity(volume) == identity(probe.Device{Serial: "A", WWN: "0x62"}) || ConsentName(volume) != "61" {
+		t.Errorf("a RAID volume is %q, and erased as %q", identity(volume), ConsentName(volume))
+	}
+	docked := probe.Device{Name: "sda", Serial: "A", SharedSerial: true}
+	if identity(docked) != "" || ConsentName(docked) != "sda" {
+		t.Errorf("a drive in a dock is %q, and erased as %q", identity(docked), ConsentName(docked))
+	}
+}

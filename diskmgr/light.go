@@ -31,7 +31,7 @@ func LightOf(root, serial string) (Light, error) {
 		if clip(d.Serial) != serial {
 			continue
 		}
-		if drive != nil && (d.WWN == "" || d.WWN != drive.WWN) { // else two paths to one drive
+		if drive != nil && !probe.SameDrive(d, *drive) {
 			return Light{}, fmt.Errorf("both %s and %s have this serial number", drive.Path, d.Path)
 		}
 		drive = &d

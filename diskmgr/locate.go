@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 
@@ -114,7 +113,7 @@ func places(patterns []string, ask lookups) (paths []string, named map[string]bo
 // Locate reads the labels of the devices and files, without taking hold, and
 // returns where the disks of the cluster are. Paths without a label of it are
 // left out, those that do not answer within lookTimeout too. Of a disk that is
-// reached at two paths one is returned.
+// found twice, the path with the newer label is returned.
 func Locate(ctx context.Context, paths []string, cluster ashlar.ClusterID) map[ashlar.DiskID]string {
 	disks, _ := LocateThrough(ctx, paths, cluster, nil)
 	return disks
@@ -125,34 +124,26 @@ func Locate(ctx context.Context, paths []string, cluster ashlar.ClusterID) map[a
 // copy of a label was read, and none is there.
 func LocateThrough(ctx context.Context, paths []string, cluster ashlar.ClusterID, wrap func(path string, under blockdev.IO) blockdev.IO) (disks map[ashlar.DiskID]string, unlabelled []string) {
 	disks = map[ashlar.DiskID]string{}
-	ours, unlabelled := labels(ctx, paths, cluster, wrap)
-	for _, f := range ours {
-		if before, twice := disks[f.label.Disk]; !twice || slices.Index(paths, f.path) < slices.Index(paths, before) {
-			disks[f.label.Disk] = f.path
-		}
+	found, unlabelled := Survey(ctx, paths, cluster, wrap)
+	for id, all := range found {
+		disks[id] = all[0].Path
 	}
 	return disks, unlabelled
 }
 
 // Names returns the names on the labels of the cluster's disks among the paths.
 func Names(ctx context.Context, paths []string, cluster ashlar.ClusterID) (names []string) {
-	ours, _ := labels(ctx, paths, cluster, nil)
+	ours, _ := labels(ctx, paths, cluster, nil, anyLabel)
 	for _, f := range ours {
-		names = append(names, f.label.Name)
+		names = append(names, f.Label.Name)
 	}
 	return names
 }
 
-// labelled is a disk of ours and where it is.
-type labelled struct {
-	label label.Label
-	path  string
-}
-
-func labels(ctx context.Context, paths []string, cluster ashlar.ClusterID, wrap func(string, blockdev.IO) blockdev.IO) (all []labelled, unlabelled []string) {
+func labels(ctx context.Context, paths []string, cluster ashlar.ClusterID, wrap func(string, blockdev.IO) blockdev.IO, read func(blockdev.IO) (label.Label, error)) (all []Sighting, unlabelled []string) {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	found := make(chan labelled, len(paths)) // room for all: a late answer blocks nobody
+	found := make(chan Sighting, len(paths)) // room for all: a late answer blocks nobody
 	without := make(chan string, len(paths))
 	tokens := make(chan struct{}, lookersMax)
 	var lookers sync.WaitGroup
@@ -169,9 +160,9 @@ func labels(ctx context.Context, paths []string, cluster ashlar.ClusterID, wrap 
 				return
 			}
 			defer func() { <-tokens }()
-			switch l, err := labelAt(path, wrap); {
+			switch l, err := labelAt(path, wrap, read); {
 			case err == nil && l.Cluster == cluster:
-				found <- labelled{l, path}
+				found <- Sighting{l, path}
 			case ashlar.Is(err, ashlar.NotFound):
 				without <- path
 			}
@@ -195,7 +186,7 @@ func labels(ctx context.Context, paths []string, cluster ashlar.ClusterID, wrap 
 var errNoDevice = errors.New("no usable device is there")
 
 // labelAt fails with the kind NotFound only for a device that it has read.
-func labelAt(path string, wrap func(string, blockdev.IO) blockdev.IO) (label.Label, error) {
+func labelAt(path string, wrap func(string, blockdev.IO) blockdev.IO, read func(blockdev.IO) (label.Label, error)) (label.Label, error) {
 	dev, err := blockdev.OpenReadOnly(path)
 	if err != nil {
 		return label.Label{}, errNoDevice
@@ -208,6 +199,10 @@ func labelAt(path string, wrap func(string, blockdev.IO) blockdev.IO) (label.Lab
 	if wrap != nil {
 		under = wrap(path, dev)
 	}
-	// If a bad sector outlasts this search, a later one begins at another copy.
-	return label.ReadAny(under, rand.IntN(label.Copies))
+	return read(under)
+}
+
+// anyLabel reads one copy. If a bad sector outlasts this search, a later one begins at another copy.
+func anyLabel(dev blockdev.IO) (label.Label, error) {
+	return label.ReadAny(dev, rand.IntN(label.Copies))
 }

@@ -19,14 +19,17 @@ type Device struct {
 	Bytes int64
 	// Serial, Model, WWN and Slot identify the device to people; each may be empty.
 	Serial, Model, WWN, Slot string
+	// SharedSerial is the result of SharesSerial. Lookup leaves it unset, because it asks no other device.
+	SharedSerial bool
 	// Mapped is set for a LUKS or multipath device. Drive is then the node of the drive below it, if there is one.
 	Mapped bool
 	Drive  string
-	// BackingFile is the file under a loop device.
-	BackingFile string
-	Rotating    bool
-	ReadOnly    bool
-	Removable   bool
+	// BackingFile is the file under a loop device, which begins at BackingOffset in it.
+	BackingFile   string
+	BackingOffset int64
+	Rotating      bool
+	ReadOnly      bool
+	Removable     bool
 	// Zoned is set if the device takes writes only in order within its zones.
 	Zoned      bool
 	Partitions []Partition
@@ -65,6 +68,9 @@ func Devices(root fs.FS) ([]Device, error) {
 		if d, ok := t.device(e.Name()); ok && !d.Mapped {
 			list = append(list, d)
 		}
+	}
+	for i := range list {
+		list[i].SharedSerial = SharesSerial(list[i], list)
 	}
 	return list, nil
 }
@@ -118,11 +124,12 @@ func (t *tree) device(name string) (Device, bool) {
 	dir := "sys/block/" + name
 	d := Device{
 		Name: name, Path: "/dev/" + name, Mapped: Stacked(name),
-		Bytes:       t.number(dir+"/size") * sectorBytes,
-		BackingFile: t.text(dir + "/loop/backing_file"),
-		Rotating:    t.text(dir+"/queue/rotational") == "1",
-		ReadOnly:    t.text(dir+"/ro") == "1",
-		Removable:   t.text(dir+"/removable") == "1",
+		Bytes:         t.number(dir+"/size") * sectorBytes,
+		BackingFile:   t.text(dir + "/loop/backing_file"),
+		BackingOffset: t.number(dir + "/loop/offset"),
+		Rotating:      t.text(dir+"/queue/rotational") == "1",
+		ReadOnly:      t.text(dir+"/ro") == "1",
+		Removable:     t.text(dir+"/removable") == "1",
 	}
 	d.Zoned = t.text(dir+"/queue/zoned") == "host-managed"
 	// A hidden device is one path of a multipath disk: it has no node.
@@ -149,13 +156,10 @@ func (t *tree) identify(d *Device, dir string) {
 	// Of a SAS disk ID_SERIAL_SHORT is the WWN; the sticker shows the other one.
 	d.Serial = first(u["ID_SCSI_SERIAL"], u["ID_SERIAL_SHORT"], t.text(dir+"/serial"), t.text(dir+"/device/serial"), t.page80(dir+"/device/vpd_pg80"))
 	d.Model = first(strings.ReplaceAll(u["ID_MODEL"], "_", " "), t.text(dir+"/device/model"))
-	d.WWN = first(u["ID_WWN_WITH_EXTENSION"], u["ID_WWN"], t.text(dir+"/wwid"), t.text(dir+"/device/wwid"))
-	d.Slot = t.text(dir + "/device/enclosure_device/slot")
-	if d.Slot == "" {
-		if links, err := fs.Glob(t.root, dir+"/device/enclosure_device*/slot"); err == nil && len(links) > 0 {
-			d.Slot = t.text(links[0])
-		}
+	if !t.onUSB(dir) {
+		d.WWN = first(u["ID_WWN_WITH_EXTENSION"], u["ID_WWN"], t.text(dir+"/wwid"), t.text(dir+"/device/wwid"))
 	}
+	d.Slot = t.bay(dir)
 }
 
 // uses adds what the device or partition called name is in use for.

@@ -12,6 +12,9 @@ import (
 // OlderCopyOf is followed by a disk's name and a colon in the reason why a host rejects an older copy of that disk.
 const OlderCopyOf = "it is an older copy of "
 
+// CloneOf is followed by a disk's name in the reason why a host rejects another drive with that disk's label.
+const CloneOf = "it is a clone of "
+
 // Borrowed is the reason of a disk that its host has closed for a command.
 const Borrowed = "it is closed for `ashlar disk grow` or `release`"
 
@@ -47,6 +50,8 @@ func (r *raiser) disks() {
 		next := "ashlar disk list --all on " + d.Host + "; remove it from disks in daemon.toml, or replace or claim it"
 		if d.isOlderCopy() {
 			next = useNewerCopy(d.Host)
+		} else if strings.Contains(d.Why, CloneOf) {
+			next = "detach the clone from " + d.Host + "; to use it instead, detach the original and restart the daemon"
 		}
 		r.add(DeviceRefused, d.Host, next, "%s does not use %s.", d.Host, strings.TrimSuffix(d.Why, "."))
 	}

@@ -75,11 +75,11 @@ func askAll(ctx context.Context, out io.Writer, tool, dir string, found []diskmg
 		stateDir = smartStateDir
 	}
 	errs := []error{smart.RepeatWarnings(stateDir, dir, time.Now())}
-	for _, f := range found {
+	for i, f := range found {
 		if f.TimedOut {
 			errs = append(errs, fmt.Errorf("%s %s, so its SMART data was not read: check the drive and its cable", f.Device.Path, f.Why))
 		}
-		if f.State != diskmgr.Ours {
+		if f.State != diskmgr.Ours || diskmgr.Newest(found, f.Label.Disk) != i { // a clone would replace the disk's results
 			continue
 		}
 		id := f.Label.Disk.String()

@@ -203,7 +203,11 @@ func (r *Installer) checkRejoin(disks []diskmgr.Found) error {
 // keyring or missing disks change nothing.
 func (r *Installer) agreeToRebuild(ctx context.Context, disks []diskmgr.Found, gateway *s3gw.Config) error {
 	o, rec := &r.Options, r.Record
-	s := Shape{cmp.Or(o.Servers, 1), len(disks)}
+	ids := map[ashlar.DiskID]bool{} // a drive may have two paths
+	for _, f := range disks {
+		ids[f.Label.Disk] = true
+	}
+	s := Shape{cmp.Or(o.Servers, 1), len(ids)}
 	if err := r.chooseFirstAddress(s.Servers); err != nil {
 		return err
 	}

@@ -92,7 +92,12 @@ func (r *Installer) createDiskFiles() (files []string, err error) {
 // giveDisk lets the daemon use a device or a directory's file.
 func (r *Installer) giveDisk(ctx context.Context, path string) error {
 	if !diskmgr.InDirectory(path) {
-		return r.Give(path, "", DaemonService.user, 0o660)
+		for _, node := range drives.Paths(path) {
+			if err := r.Give(node, "", DaemonService.user, 0o660); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
 	_, err := drives.OpenSandbox(ctx, path)
 	return err

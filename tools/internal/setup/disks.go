@@ -13,6 +13,7 @@ import (
 	"ashlar"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/label"
+	"ashlar/diskmgr/probe"
 	"ashlar/placement/topology"
 	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/disks/drives"
@@ -83,6 +84,7 @@ func (r *Installer) ChooseDisks(ctx context.Context, cluster ashlar.ClusterID) (
 			taken = append(taken, f.Device.Path)
 		}
 	}
+	kept := map[ashlar.DiskID]bool{}
 	table, labelled := ui.NewTable(r.Out), false
 	table.Line("DEVICE\tSIZE\tMODEL\tSERIAL\tSTATE")
 	for _, f := range found {
@@ -92,14 +94,17 @@ func (r *Installer) ChooseDisks(ctx context.Context, cluster ashlar.ClusterID) (
 			continue
 		}
 		switch {
+		case f.State == diskmgr.Ours && kept[f.Label.Disk]:
+			state = "a second path or a clone: " + f.Why
 		case f.State == diskmgr.Ours:
 			owned, state = owned+1, "kept: "+f.Why
+			kept[f.Label.Disk] = true
 		case f.State != diskmgr.Blank:
 			labelled, state = labelled || f.State == diskmgr.Foreign, "not used: "+f.Why
-		case d.WWN != "" && slices.ContainsFunc(found, func(o diskmgr.Found) bool {
-			return o.Device.WWN == d.WWN && o.Device.Serial == d.Serial && o.Device.Path < d.Path
+		case slices.ContainsFunc(found, func(o diskmgr.Found) bool {
+			return probe.SameDrive(d, o.Device) && slices.Contains(taken, o.Device.Path)
 		}):
-			state = "not used: a second path to the same disk"
+			state = "a second path to a drive above"
 		case r.NeedsConsent(f) != "":
 			state = "not used: it " + drives.UnknownContent(f) + "; to overwrite it, add --accept-erasure " + ui.ShellWord(diskmgr.ConsentName(d))
 		default:
@@ -180,8 +185,10 @@ func (r *Installer) configuredDisks(links string) []string {
 	if len(r.Record.Patterns) == 0 {
 		return []string{diskmgr.Auto}
 	}
-	stable := func(path string) string { return drives.StableName(links, path) }
 	var all []string
+	add := func(entries []string) {
+		all = append(all, slices.DeleteFunc(entries, func(entry string) bool { return slices.Contains(all, entry) })...)
+	}
 	for _, pattern := range r.Record.Patterns {
 		if abs, err := filepath.Abs(pattern); err == nil && pattern != diskmgr.Auto {
 			pattern = abs
@@ -190,10 +197,10 @@ func (r *Installer) configuredDisks(links string) []string {
 			!slices.ContainsFunc(r.Record.Unclaimed, func(d Disk) bool { return d.Path == file }) {
 			continue // it shares the file system of another
 		}
-		all = append(all, stable(pattern))
+		add(drives.Entries(links, drives.Paths(pattern)))
 		for _, d := range r.Record.Unclaimed { // after a reboot, /dev/sd[b-e] may miss some
-			if matches, _ := filepath.Match(pattern, d.Path); matches && stable(d.Path) != d.Path && !slices.Contains(all, stable(d.Path)) {
-				all = append(all, stable(d.Path))
+			if matches, _ := filepath.Match(pattern, d.Path); matches {
+				add(slices.DeleteFunc(drives.Entries(links, drives.Paths(d.Path)), func(entry string) bool { return entry == d.Path }))
 			}
 		}
 	}

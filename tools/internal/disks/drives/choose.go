@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"ashlar/diskmgr"
+	"ashlar/diskmgr/probe"
 	"ashlar/placement/topology"
 )
 
@@ -57,6 +58,7 @@ func candidates(m *topology.Map, old topology.DiskNum, found []diskmgr.Found) (a
 		switch path := f.Device.Path; {
 		case succeeds(m, old, f):
 			return []candidate{{Found: f}}
+		case slices.ContainsFunc(all, func(c candidate) bool { return probe.SameDrive(c.Device, f.Device) }):
 		case f.State == diskmgr.Blank:
 			all = append(all, candidate{Found: f})
 		case diskmgr.InDirectory(path) && Missing(path) && !Missing(filepath.Dir(path)):

@@ -77,8 +77,9 @@ func (h *Host) configure(path string) error {
 	if err != nil {
 		return err
 	}
-	entry = StableName(LinkDir, entry)
-	if err := h.editDisks(func(disks []string) []string { return append(disks, entry) }); err != nil {
+	entries := Entries(LinkDir, Paths(entry))
+	entry = strings.Join(entries, ", ")
+	if err := h.editDisks(func(disks []string) []string { return append(disks, entries...) }); err != nil {
 		return fmt.Errorf("%w: add %s to \"disks\" of %s yourself", err, entry, h.ConfigFile)
 	}
 	fmt.Fprintf(h.Out, "added    %s to \"disks\" in %s\n", entry, h.ConfigFile)

@@ -158,7 +158,11 @@ func giveDevice(path string) error {
 		return nil
 	}
 	gid, _ := strconv.Atoi(account.GID)
-	return errors.Join(os.Chown(path, -1, gid), os.Chmod(path, 0o660))
+	var errs []error
+	for _, node := range Paths(path) {
+		errs = append(errs, os.Chown(node, -1, gid), os.Chmod(node, 0o660))
+	}
+	return errors.Join(errs...)
 }
 
 // withdrawDevice undoes giveDevice.
@@ -166,7 +170,11 @@ func withdrawDevice(path string) error {
 	if _, installed := daemonAccount(); !installed || !isDevice(path) {
 		return nil
 	}
-	return os.Chown(path, -1, 0)
+	var errs []error
+	for _, node := range Paths(path) {
+		errs = append(errs, os.Chown(node, -1, 0))
+	}
+	return errors.Join(errs...)
 }
 
 // hiddenFromDaemon reports whether the running daemon cannot reach a file. Its sandbox keeps the file
