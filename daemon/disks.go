@@ -212,6 +212,9 @@ func (d *disks) open(ctx context.Context, s *slot) error {
 	s.counters, s.setBackFrom = diskhealth.Counters{}, wal.SetBackFrom()
 	s.latency = recentLatency{}
 	if state, why, _ := disk.Health(); state >= diskhealth.Fenced {
+		if disk.OutOfSpace() {
+			why = placehealth.NoSpaceBelow
+		}
 		d.log.Error("the disk serves only reads", "disk", s.name, "path", s.path, "why", why)
 		s.out, s.reason, s.lost = diskstate.ReadOnly, why, nil
 		s.retry.schedule()
@@ -328,7 +331,9 @@ func openAtLeastForReads(ctx context.Context, disk *diskmgr.Disk, opt segment.Op
 	wal, err := segment.Open(ctx, disk.Device(), opt)
 	after, _ := disk.IO()
 	const write = diskhealth.Write
-	if after.Errors[write] > before.Errors[write] && after.Bytes[write] == before.Bytes[write] {
+	if err != nil && disk.OutOfSpace() {
+		disk.Fence(placehealth.NoSpaceBelow)
+	} else if after.Errors[write] > before.Errors[write] && after.Bytes[write] == before.Bytes[write] {
 		disk.Fence(dataUnwritable)
 	}
 	if state, _, _ := disk.Health(); err != nil && state == diskhealth.Fenced && !opt.ReadOnly {

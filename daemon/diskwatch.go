@@ -16,6 +16,7 @@ import (
 	"ashlar/diskmgr"
 	diskhealth "ashlar/diskmgr/health"
 	"ashlar/internal/diskstate"
+	placehealth "ashlar/placement/health"
 	"ashlar/segment"
 )
 
@@ -96,9 +97,12 @@ func (d *disks) updateMode(ctx context.Context, s *slot, disk *diskmgr.Disk, wal
 			s.sought-- // search at once
 		}
 	case newlyFenced && s.out == diskstate.Healthy:
-		if state == diskhealth.Fenced {
+		switch {
+		case disk.OutOfSpace():
+			why = placehealth.NoSpaceBelow
+		case state == diskhealth.Fenced:
 			s.countOutage()
-		} else {
+		default:
 			why = wal.Err().Error() // such as of its index, which is no fault of the drive
 		}
 		d.keepForReads(s, diskstate.ReadOnly, why)

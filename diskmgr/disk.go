@@ -128,6 +128,10 @@ func (d *Disk) IO() (health.Counters, map[health.Op]health.Times) {
 	return d.monitor.mu.machine.Counters(), times
 }
 
+// OutOfSpace reports whether the storage below a device has lacked space for a write since the disk was opened, as
+// a full thin pool does. It is false for a directory, which has its Space.
+func (d *Disk) OutOfSpace() bool { return d.Space() == nil && d.monitor.outOfSpace.Load() }
+
 // Fence takes the disk out of writes, for a reason that the caller knows.
 func (d *Disk) Fence(why string) { d.monitor.fence(why) }
 

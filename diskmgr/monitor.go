@@ -27,6 +27,7 @@ type monitor struct {
 	labels      [label.Copies]int64 // the offsets of the label's copies
 	goodPlace   atomic.Int64        // see surfaceReadable
 	searches    searches
+	outOfSpace  atomic.Bool // see Disk.OutOfSpace
 	surfaceLost atomic.Bool // see Disk.MostlyUnreadable
 
 	mu struct {
@@ -118,6 +119,9 @@ func (m *monitor) fence(why string) {
 
 // end accounts for an I/O that ended with err, and returns what its caller is told.
 func (m *monitor) end(op health.Op, ticket health.Ticket, off int64, n int, err error) error {
+	if ashlar.Is(err, ashlar.Full) {
+		m.outOfSpace.Store(true)
+	}
 	outcome := outcomeOf(op, err)
 	if outcome == health.Error {
 		outcome = health.Local // until other places fail too: see media.go

@@ -15,6 +15,9 @@ const OlderCopyOf = "it is an older copy of "
 // CloneOf is followed by a disk's name in the reason why a host rejects another drive with that disk's label.
 const CloneOf = "it is a clone of "
 
+// NoSpaceBelow is the reason of a disk whose device has rejected a write for lack of space.
+const NoSpaceBelow = "the storage below its device has no space left, as when a thin pool is full"
+
 // Borrowed is the reason of a disk that its host has closed for a command.
 const Borrowed = "it is closed for `ashlar disk grow` or `release`"
 
@@ -143,6 +146,8 @@ func (r *raiser) afterFailure(i int) string {
 	switch h := r.m.Host(d.Host); {
 	case h == nil || d.Replaced():
 		return r.unlessBlocked("wait until the rebuild is done")
+	case r.lacksSpaceBelow(i):
+		return r.freeSpaceBelow(i)
 	case r.hasOlderCopy(i): // replacing it would give up the pieces that the copy has
 		return useNewerCopy(h.Name)
 	case r.seats.has[i] > 0 && r.seats.waiting > 0 && r.f.Moves.NoDisk != "": // DISK_REPLACE would never follow
@@ -182,6 +187,16 @@ func (r *raiser) replaceFailed(i int) string {
 		return r.replaceBeside(i)
 	}
 	return "install a new drive, and keep the failed one until the rebuild is done; then on " + r.hostName(d.Host) + ": " + diskCommand("replace", d)
+}
+
+func (r *raiser) lacksSpaceBelow(i int) bool {
+	return r.f.Disks[topology.DiskNum(i)].Reason == NoSpaceBelow
+}
+
+// freeSpaceBelow advises no other device, because one from the same pool would make it worse.
+func (r *raiser) freeSpaceBelow(i int) string {
+	d := &r.m.Disks[i]
+	return "free space in the pool or file system below " + d.Name + " on " + r.hostName(d.Host) + ", or extend it; the disk then returns by itself"
 }
 
 func (d Device) isOlderCopy() bool { return strings.Contains(d.Why, OlderCopyOf) }
@@ -278,6 +293,8 @@ func (r *raiser) afterPull(i int) string {
 		return "pull the old drive"
 	case d.Replaced():
 		return "pull the old drive, then: " + diskCommand("clear", d)
+	case r.lacksSpaceBelow(i):
+		return r.freeSpaceBelow(i)
 	case r.f.Disks[topology.DiskNum(i)].Absent:
 		return replace + "; to continue without it: " + diskCommand("clear", d)
 	}

@@ -144,6 +144,18 @@ func TestANoticeDoesNotHideTheWarningAboutANamesake(t *testing.T) {
 	}
 }
 
+func TestAFullThinPoolNeedsNoOtherDrive(t *testing.T) {
+	for _, noDisk := range []string{"", "none is free"} {
+		for _, state := range []topology.DiskState{topology.DiskFailed, topology.DiskOut} {
+			m, f := healthy(t)
+			m.Disks[0].State, f.Disks[0], f.Moves.NoDisk = state, DiskFacts{Reason: NoSpaceBelow}, noDisk
+			if failed := raised(Judge(m, f), DiskFailed); len(failed) != 1 || !strings.HasPrefix(failed[0].Next, "free space in the pool") {
+				t.Errorf("%v, %q: %+v", state, noDisk, failed)
+			}
+		}
+	}
+}
+
 func TestAnOlderCopyOfADirectoryHasItsOwnRemedy(t *testing.T) {
 	for _, c := range []struct {
 		host, copyOf string
