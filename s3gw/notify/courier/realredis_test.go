@@ -17,6 +17,7 @@ import (
 
 	"ashlar/internal/freeport"
 	"ashlar/internal/subprocess"
+	"ashlar/s3gw/notify"
 )
 
 // TestRealRedis sends with TLS and a password to a server that rejects commands, and restarts.
@@ -75,6 +76,13 @@ func TestRealRedis(t *testing.T) {
 	arrives()
 	check(admin.Do("SET", "k", "a string"))
 	fails("WRONGTYPE")
+	test := func(ctx context.Context) error { return r.Send(ctx, &notify.Event{Name: notify.Test}, nil) }
+	if err := test(bounded(t)); err == nil || !strings.Contains(err.Error(), "WRONGTYPE") {
+		t.Errorf("the test event: %v", err)
+	}
+	check(admin.Do("ACL", "SETUSER", "default", "-llen"))
+	until(t, bounded(t), test)
+	check(admin.Do("ACL", "SETUSER", "default", "+llen"))
 	check(admin.Do("CONFIG", "SET", "maxmemory", "1"))
 	fails("OOM")
 	check(admin.Do("CONFIG", "SET", "maxmemory", "0"))

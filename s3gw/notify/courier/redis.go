@@ -95,10 +95,19 @@ func (r *redisTarget) send(ctx context.Context, e *notify.Event, record []byte) 
 		defer conn.Close()
 		_, err = redis.DoContext(conn, ctx, name, args...)
 	}
+	if e.Name == notify.Test && forbids(err, name) { // a user who may only write still gets the events
+		return nil
+	}
 	if err != nil {
 		r.failed.Store(true)
 	}
 	return err
+}
+
+// forbids reports whether an error says that the user may not run a command on any key.
+func forbids(err error, command string) bool {
+	reply, _ := errors.AsType[redis.Error](err)
+	return strings.HasPrefix(string(reply), "NOPERM") && strings.Contains(string(reply), "'"+strings.ToLower(command)+"' command")
 }
 
 // command returns the Redis command that stores an event.
@@ -109,8 +118,10 @@ func (r *redisTarget) command(e *notify.Event, record []byte) (name string, args
 		return "RPUSH", []any{r.key, record}, nil
 	case e.AuditRecords != "":
 		return "HSET", []any{r.key, e.ID, record}, nil
-	case e.Name == notify.Test: // the formats have no place for it
-		return "PING", nil, nil
+	case e.Name == notify.Test && r.format == formatAccess: // the formats have no place for it, so it checks the key's type
+		return "LLEN", []any{r.key}, nil
+	case e.Name == notify.Test:
+		return "HLEN", []any{r.key}, nil
 	case r.format == formatNamespace && (e.Name == notify.Delete || e.Name == notify.Expired):
 		return "HDEL", []any{r.key, field}, nil
 	}

@@ -16,7 +16,8 @@ func TestRedisCommands(t *testing.T) {
 	for _, c := range []struct{ format, name, audit, want string }{
 		{formatAccess, notify.Put, "", `RPUSH [k [{"Event":[{"n":1}],"EventTime":"2001-09-09T01:46:40.000Z"}]]`},
 		{formatAccess, notify.Delete, "", `RPUSH [k [{"Event":[{"n":1}],"EventTime":"2001-09-09T01:46:40.000Z"}]]`},
-		{formatAccess, notify.Test, "", "PING []"},
+		{formatAccess, notify.Test, "", "LLEN [k]"},
+		{formatNamespace, notify.Test, "", "HLEN [k]"},
 		{formatAccess, "", "{}", "RPUSH [k " + message + "]"},
 		{formatNamespace, notify.Put, "", `HSET [k photos/a/b {"Records":[{"n":1}]}]`},
 		{formatNamespace, notify.MarkerCreated, "", `HSET [k photos/a/b {"Records":[{"n":1}]}]`},
