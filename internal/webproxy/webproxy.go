@@ -8,6 +8,7 @@ package webproxy
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"net/url"
 	"os"
@@ -63,15 +64,16 @@ func Exempt(endpoint string) { exempt.Store(endpoint, true) }
 
 // DisableForLibraries makes http.ProxyFromEnvironment choose no proxy, and must precede its first
 // use. That function reads the variables only once, so they are restored for child processes.
-func DisableForLibraries() error {
-	const name = "NO_PROXY"
-	before, wasSet := os.LookupEnv(name)
-	if err := os.Setenv(name, "*"); err != nil {
-		return err
+func DisableForLibraries() (err error) {
+	var errs []error
+	for _, name := range []string{"NO_PROXY", "no_proxy"} { // releases of Go differ in which they prefer
+		if before, wasSet := os.LookupEnv(name); wasSet {
+			defer func() { err = errors.Join(err, os.Setenv(name, before)) }()
+		} else {
+			defer func() { err = errors.Join(err, os.Unsetenv(name)) }()
+		}
+		errs = append(errs, os.Setenv(name, "*"))
 	}
 	_, _ = http.ProxyFromEnvironment(&http.Request{URL: &url.URL{}})
-	if wasSet {
-		return os.Setenv(name, before)
-	}
-	return os.Unsetenv(name)
+	return errors.Join(errs...)
 }
