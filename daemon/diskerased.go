@@ -68,7 +68,7 @@ func (d *disks) findErased() {
 	if missing := d.withoutSlot(); len(missing) > 0 {
 		paths := map[string]string{}
 		for _, path := range d.erased.unlabelledPaths() {
-			if identity := diskmgr.IdentityOf(path); identity != "" && !d.isOpen(path) {
+			if identity := d.identityOf(path); identity != "" && !d.isOpen(path) {
 				paths[identity] = path
 			}
 		}

@@ -107,7 +107,7 @@ func (d *disks) choosePath(all []diskmgr.Sighting, named map[string]bool) string
 	if len(newest) == 1 || history.Load(d.faultsFile(all[0].Label.Disk)) != nil || history.Drive() == "" {
 		return newest[0]
 	}
-	return newest[max(0, slices.IndexFunc(newest, func(path string) bool { return diskmgr.IdentityOf(path) == history.Drive() }))]
+	return newest[max(0, slices.IndexFunc(newest, func(path string) bool { return d.identityOf(path) == history.Drive() }))]
 }
 
 // slotOf returns the slot that has a disk or is opening it, or nil.

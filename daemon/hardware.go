@@ -19,6 +19,14 @@ func (h *Host) hardware() (kernel string, state topology.Drives) {
 	return diskmgr.Kernel(), topology.DrivesNamed(diskmgr.DrivesOf(h.cfg.Dir)...)
 }
 
+// identityOf is diskmgr.IdentityOf on this host's machine.
+func (d *disks) identityOf(path string) string {
+	if d.machine.Describe != nil {
+		return diskmgr.Identity(d.machine.Describe(path))
+	}
+	return diskmgr.IdentityOf(path)
+}
+
 // drivesOf returns the drives of the disk at a path.
 func (d *disks) drivesOf(path string) topology.Drives {
 	if !detectsHardware(d.cfg, d.machine) {

@@ -11,6 +11,7 @@ import (
 	"ashlar/daemon/piece"
 	"ashlar/daemon/rollcall"
 	"ashlar/diskmgr/blockdev"
+	"ashlar/diskmgr/probe"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
@@ -39,6 +40,8 @@ type Machine struct {
 	// Device returns what serves the I/O of a file that Config.Disks names. It is called whenever the
 	// file is opened. Config.Dir must then also be a real directory, for the small files about each disk.
 	Device func(path string, file blockdev.IO) blockdev.IO
+	// Describe returns what the kernel would say of the drive that Device serves at a path.
+	Describe func(path string) probe.Device
 	// LogOptions may change the options of the log on each Device before it is opened.
 	LogOptions func(*segment.Options)
 	// Volume reports how full the volume of Config.Dir is. Nil: it never fills.

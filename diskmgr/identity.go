@@ -17,10 +17,11 @@ func IdentityOf(path string) string {
 	if err != nil {
 		return ""
 	}
-	return identity(d)
+	return Identity(d)
 }
 
-func identity(d probe.Device) string {
+// Identity is IdentityOf for what the machine says of a device.
+func Identity(d probe.Device) string {
 	switch {
 	case d.Serial == "":
 		return fmt.Sprintf("%d bytes at %s", d.Bytes, d.Path)

@@ -4,6 +4,8 @@
 // drives. Play applies it to a Cluster. Package simulation has one in virtual time, and the tests of
 // package integrity have one of processes on loop devices. In both, every I/O ends at a Drive.
 //
+// In the simulation, the seed also decides a Wiring. A disk with two paths must survive the loss of the one in use.
+//
 // After each step:
 //
 //   - Every object with enough readable bytes is read correctly, and no object is read wrongly.

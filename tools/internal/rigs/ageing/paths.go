@@ -40,6 +40,7 @@ func pathNamed(m mode) string { return "a " + string(m) + " drive is named" }
 // HardPaths lists what a sample of seeds must reach.
 func HardPaths() []string {
 	return []string{
+		pathFailedOver, pathSharedSerial,
 		pathBadData, pathBadJournal, pathBadLabel, pathBadAnchor, pathBadHeader, pathBadFooter, pathGrown, pathCorruptRead,
 		pathWriteHeals, pathWriteFails, pathWriteInVain, pathScrubbed, pathAssembled, pathLastResort, pathUnreadable,
 		pathNamed(slow), pathNamed(hanging), pathNamed(readOnly), pathNamed(dropped), pathNamed(dead), pathErased,

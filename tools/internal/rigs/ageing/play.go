@@ -188,6 +188,7 @@ func (r *run) play(step Step) {
 	if step.Pick%growEvery == 0 {
 		r.grow(d.Server)
 	}
+	r.cutPath(step, d.Server)
 	if step.Restart && d.mode != hanging {
 		remembered := d.fault() != ""
 		r.restart(d.Server, func() {})
@@ -228,6 +229,7 @@ func (r *run) restart(server int, meanwhile func()) {
 	}
 	absent := slices.DeleteFunc(slices.Clone(drives), func(d *Drive) bool { return !d.impaired() || d.mode == slow || d.mode == readOnly })
 	r.uncompared = r.schedule.Servers == 1 && len(absent) > parity
+	r.noteSharedSerial(drives)
 	r.checkMetrics() // the daemon itself must not wait for them
 	if slices.ContainsFunc(drives, (*Drive).impaired) {
 		r.paths.reach(pathWhileOff)

@@ -20,6 +20,7 @@ type Schedule struct {
 	Seed uint64
 	// Servers have Drives each. They use the erasure code 4+2, and 1+2 for small objects.
 	Servers, Drives int
+	Wiring          Wiring
 	Steps           []Step
 }
 
@@ -38,7 +39,7 @@ type Step struct {
 // Generate returns the schedule of a seed. Odd seeds have one server.
 func Generate(seed uint64) Schedule {
 	r := rand.New(rand.NewPCG(seed, 0))
-	s := Schedule{Seed: seed, Servers: 1, Drives: 6}
+	s := Schedule{Seed: seed, Servers: 1, Drives: 6, Wiring: wiringOf(seed)}
 	if seed%2 == 0 {
 		s.Servers, s.Drives = 3, 2+r.IntN(2)
 	}
@@ -75,7 +76,7 @@ func (s Schedule) healthy() bool {
 
 func (s Schedule) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "seed %d: %d × %d drives\n", s.Seed, s.Servers, s.Drives)
+	fmt.Fprintf(&b, "seed %d: %d × %d drives, %+v\n", s.Seed, s.Servers, s.Drives, s.Wiring)
 	for _, step := range s.Steps {
 		fmt.Fprintf(&b, "  %v\n", step)
 	}

@@ -47,7 +47,7 @@ type ageingCluster struct {
 
 // playAgeing keeps the servers' real files in dir.
 func (w *world) playAgeing(s ageing.Schedule, dir string) {
-	paths, err := ageing.Play(s, ageingCluster{&bays{w: w, dir: dir, drives: map[string]*ageing.Drive{}}, w})
+	paths, err := ageing.Play(s, ageingCluster{newBays(w, dir, s.Wiring), w})
 	if err != nil {
 		w.fail(Ages, "%v", err)
 	}
@@ -64,7 +64,7 @@ func (c ageingCluster) Install(drives []*ageing.Drive) error {
 	for server := range w.shape.Hosts {
 		h := w.newHost("a")
 		h.adapt = func(p *process, cfg *daemon.Config, m *daemon.Machine) { c.adapt(server, p, cfg, m) }
-		if err := makeStateDir(h.state, c.serverDir(server)); err != nil {
+		if err := errors.Join(makeStateDir(h.state, c.serverDir(server)), c.addOtherVolume(server)); err != nil {
 			return err
 		}
 	}
@@ -119,7 +119,15 @@ func (c ageingCluster) adapt(server int, p *process, cfg *daemon.Config, m *daem
 	must(cfg.ScrubPeriod.UnmarshalText([]byte(ageing.ScrubPeriod.String())))
 	must(cfg.TrashGrace.UnmarshalText([]byte("1m")))
 	m.OpenDisks, m.Disks = nil, nil
-	m.Device = func(path string, _ blockdev.IO) blockdev.IO { return c.open(p, path) }
+	m.Device = func(path string, file blockdev.IO) blockdev.IO {
+		if filepath.Base(path) == otherVolume {
+			return file
+		}
+		return c.open(p, path)
+	}
+	if c.wiring.SharedSerial {
+		m.Describe = c.describe
+	}
 	m.LogOptions = func(o *segment.Options) { o.IndexFS, o.Pacer = m.FS, c.w.hosts[server].pacer }
 }
 

@@ -1,9 +1,11 @@
 package simulation
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"ashlar"
@@ -20,22 +22,42 @@ type bays struct {
 	dir    string
 	plugs  int
 	drives map[string]*ageing.Drive // by path
+
+	// See wiring.go.
+	wiring ageing.Wiring
+	cut    map[string]bool
+	inUse  map[*ageing.Drive]string
+}
+
+func newBays(w *world, dir string, wiring ageing.Wiring) *bays {
+	return &bays{w: w, dir: dir, drives: map[string]*ageing.Drive{}, wiring: wiring, cut: map[string]bool{}, inUse: map[*ageing.Drive]string{}}
 }
 
 func (b *bays) serverDir(server int) string { return filepath.Join(b.dir, fmt.Sprint(server)) }
 
-func (b *bays) pathOf(d *ageing.Drive) string {
+// pathsOf returns those of a drive, also one that is cut.
+func (b *bays) pathsOf(d *ageing.Drive) (paths []string) {
 	b.w.mu.Lock()
 	defer b.w.mu.Unlock()
 	for path, other := range b.drives {
 		if other == d {
-			return path
+			paths = append(paths, path)
 		}
 	}
-	return ""
+	slices.Sort(paths)
+	return paths
 }
 
+func (b *bays) pathOf(d *ageing.Drive) string { return b.pathsOf(d)[0] }
+
 func (b *bays) Plug(d *ageing.Drive) error {
+	if b.wiring.TwoPaths {
+		return errors.Join(b.addPath(d), b.addPath(d))
+	}
+	return b.addPath(d)
+}
+
+func (b *bays) addPath(d *ageing.Drive) error {
 	b.w.mu.Lock()
 	defer b.w.mu.Unlock()
 	b.plugs++
@@ -44,8 +66,14 @@ func (b *bays) Plug(d *ageing.Drive) error {
 	return blockdev.Create(path, d.Bytes(), true)
 }
 
-func (b *bays) Unplug(d *ageing.Drive) error {
-	path := b.pathOf(d)
+func (b *bays) Unplug(d *ageing.Drive) (err error) {
+	for _, path := range b.pathsOf(d) {
+		err = errors.Join(err, b.removePath(path))
+	}
+	return err
+}
+
+func (b *bays) removePath(path string) error {
 	b.w.change(func() { delete(b.drives, path) })
 	return os.Remove(path)
 }
@@ -71,9 +99,13 @@ type openDrive struct {
 func (o openDrive) call(do func() (int, error)) (int, error) {
 	o.bays.w.mu.Lock()
 	gone := o.by.dead || o.bays.drives[o.path] == nil
+	cut := o.bays.cut[o.path]
 	o.bays.w.mu.Unlock()
 	if gone {
 		return 0, ashlar.E("drive", "", ashlar.Unavailable, syscall.ENODEV)
+	}
+	if cut {
+		return 0, ashlar.E("drive", "", ashlar.Unavailable, syscall.EIO)
 	}
 	n, err := do()
 	if err != nil {
@@ -87,7 +119,12 @@ func (o openDrive) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (o openDrive) WriteAt(p []byte, off int64) (int, error) {
-	return o.call(func() (int, error) { return o.Drive.WriteAt(p, off) })
+	return o.call(func() (int, error) {
+		o.bays.w.mu.Lock()
+		o.bays.inUse[o.Drive] = o.path
+		o.bays.w.mu.Unlock()
+		return o.Drive.WriteAt(p, off)
+	})
 }
 
 func (o openDrive) Flush() error {

@@ -18,12 +18,14 @@ func (c ageingCluster) Grow(d *ageing.Drive) error {
 	if err != nil {
 		return err
 	}
-	if err := os.Truncate(c.pathOf(d), d.Bytes()); err != nil {
-		return err
+	for _, path := range c.pathsOf(d) {
+		if err := os.Truncate(path, d.Bytes()); err != nil {
+			return err
+		}
 	}
 	h := drives.Host{Config: daemon.Config{Dir: c.serverDir(d.Server)}, Wrap: func(blockdev.IO) blockdev.IO { return d }}
 	c.w.setPace(fullPace, time.Time{})
-	return h.Extend(c.w.ctx, l.Disk, c.pathOf(d))
+	return h.Extend(c.w.ctx, l.Disk, c.PathInUse(d))
 }
 
 // Capacity implements ageing.Grower.

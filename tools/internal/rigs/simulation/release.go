@@ -20,9 +20,9 @@ func (c ageingCluster) Release(d *ageing.Drive) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	path := c.pathOf(d)
+	paths := c.pathsOf(d)
 	for _, host := range hosts {
-		i := slices.IndexFunc(host.Disks, func(disk health.Disk) bool { return disk.Drive.Path == path })
+		i := slices.IndexFunc(host.Disks, func(disk health.Disk) bool { return slices.Contains(paths, disk.Drive.Path) })
 		if i < 0 {
 			continue
 		}
@@ -31,7 +31,7 @@ func (c ageingCluster) Release(d *ageing.Drive) (bool, error) {
 			Wrap: func(blockdev.IO) blockdev.IO { return d },
 		}
 		c.w.setPace(fullPace, time.Time{})
-		dev, err := h.GiveUp(c.w.ctx, c.w.operator, host.Disks[i].ID, path)
+		dev, err := h.GiveUp(c.w.ctx, c.w.operator, host.Disks[i].ID, host.Disks[i].Drive.Path)
 		if err == nil {
 			return true, dev.Close()
 		}
