@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/diskmgr"
 	"ashlar/placement/topology"
 	"ashlar/tools/inspect"
 	"ashlar/tools/internal/disks/drives"
@@ -73,7 +74,25 @@ func Local(ctx context.Context, patterns []string, progress func(done, all int))
 		})
 	}
 	_ = g.Wait() // a failure is the Problem of its disk
+	found = oncePerDisk(ctx, found)
 	return slices.DeleteFunc(found, func(d Disk) bool { return d.ID == ashlar.DiskID{} && !named[d.Where] }), context.Cause(ctx)
+}
+
+// oncePerDisk keeps the device with the newest label of each disk. Another is a second path or a clone.
+func oncePerDisk(ctx context.Context, found []Disk) (kept []Disk) {
+	paths := map[ashlar.DiskID][]string{}
+	for _, d := range found {
+		paths[d.ID] = append(paths[d.ID], d.Where)
+	}
+	for _, d := range found {
+		if len(paths[d.ID]) > 1 && d.ID != (ashlar.DiskID{}) {
+			paths[d.ID] = []string{cmp.Or(diskmgr.Locate(ctx, paths[d.ID], d.Cluster)[d.ID], d.Where)}
+		}
+		if slices.Contains(paths[d.ID], d.Where) {
+			kept = append(kept, d)
+		}
+	}
+	return kept
 }
 
 // scan lists the journal's pieces on one device.
