@@ -82,7 +82,7 @@ func (d *disks) sample(ctx context.Context, s *slot, wal *segment.Log, suspiciou
 	periodic := !d.cfg.SpinDown || s.faults.Refilling()
 	if !suspicious && periodic && s.out == diskstate.Healthy && time.Since(s.sampled) >= sampleEvery {
 		s.sampled = time.Now()
-		intact, lost, _ = wal.Sample(ctx, 1)
+		intact, lost, _ = wal.Sample(diskstate.WithEffort(ctx, diskstate.WithinBudget), 1)
 		s.sampleReads.Add(uint64(intact))
 		suspicious = lost > 0 || s.faults.Refilling()
 	}

@@ -130,6 +130,7 @@ func (s *slot) noteMediaError(e diskmgr.MediaError) {
 		return
 	}
 	s.faults.AddBadBlock(e.Offset)
+	s.faults.AddBadRange(min(e.Since, e.Offset), max(e.Since, e.Offset))
 	s.newDamage.Store(true)
 }
 

@@ -25,6 +25,8 @@ const (
 	// device that was plugged or pulled. That finds a second owner, and a dead or erased disk that nobody reads.
 	watchEvery = 250 * time.Millisecond
 	probeEvery = 5 * time.Second
+	// retryMax is how much longer a request that counts as hanging may only be retrying a bad sector.
+	retryMax = 25 * time.Second
 	// lateBayTicks after its start, a watcher looks for the drive bay again. At a boot, the enclosure may appear last.
 	lateBayTicks = int(time.Minute / watchEvery)
 )
@@ -176,12 +178,13 @@ func (d *disks) routeLocked(s *slot) {
 	}
 }
 
-// readableLocked reports whether a disk responds to reads. While a request hangs, its label must show that.
+// readableLocked reports whether a disk responds to reads. Once a request has hung for longer than a bad sector
+// explains, its label must show that.
 func (s *slot) readableLocked() bool {
 	if s.disk == nil {
 		return false
 	}
-	return s.hung == "" || s.labelRead.After(s.hungSince) && time.Since(s.labelRead) < 3*probeEvery
+	return s.hung == "" || time.Since(s.hungSince) < retryMax || s.labelRead.After(s.hungSince) && time.Since(s.labelRead) < 3*probeEvery
 }
 
 // readOnlyLog rejects changes at once, so that nobody waits for a disk that is kept for reads.

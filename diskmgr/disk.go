@@ -23,7 +23,7 @@ type Disk struct {
 	options OpenOptions
 	device  held
 	monitor *monitor
-	data    *blockdev.Range
+	data    *dataArea
 	unused  bool
 	adopted bool // by Open: unlike a new disk, it may have bad blocks
 	// See LabelFaultsAtOpen.

@@ -4,7 +4,8 @@ package diskmgr
 //
 // The kernel reports both as a failed request, and does not say which block failed. So the monitor
 // tries other places, and then reads the range again in parts. It reads forward instead of bisecting,
-// because only failures are slow: finding a bad block takes two more of them, whatever the range.
+// because only failures are slow: finding a bad block takes two more of them, whatever the range. If failures
+// are slow, it does that only for a reader without another source: see budget.go.
 
 import (
 	"fmt"
@@ -29,22 +30,45 @@ const (
 // ReadAt implements blockdev.IO. An error with the cause diskstate.ErrBadBlock concerns one block. The
 // count is then of good bytes before that block, and is zero for a block that was known to be bad.
 func (m *monitor) ReadAt(p []byte, off int64) (int, error) {
+	return m.read(p, off, diskstate.FullEffort)
+}
+
+// read is ReadAt with any effort. With less than the full one, ErrBadBlock may concern any block of the range, or none.
+func (m *monitor) read(p []byte, off int64, effort diskstate.Effort) (int, error) {
 	if err := m.allowed(health.Read); err != nil {
 		return 0, err
 	}
+	own, err := m.awaitTurn(off, len(p), effort)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { m.underway.leave(own, m.now()) }()
 	m.searches.await(off, len(p))
 	if err := m.checkBadBlocks(off, len(p)); err != nil {
 		return 0, err
 	}
-	n, err := m.run(health.Read, off, len(p), func() (int, error) { return m.IO.ReadAt(p, off) })
+	if effort == diskstate.FullEffort && m.admit(off, len(p), diskstate.SkipSuspected) != nil { // which saves a likely failure
+		defer m.searches.begin(off, len(p))()
+		return m.readInParts(p, off)
+	}
+	n, err := m.run(health.Read, off, len(p), func() (int, error) { return m.readDevice(p, off) })
 	if outcomeOf(health.Read, err) != health.Error {
 		return n, err
 	}
 	if !m.responds() {
 		return 0, err
 	}
+	if effort != diskstate.FullEffort {
+		if since, exhausted := m.suspect(off, len(p)); exhausted {
+			m.mediaError(MediaError{Offset: off, BadBlock: true, Since: since})
+			return 0, m.badBlockError(health.Read, off, err)
+		}
+	}
 	defer m.searches.begin(off, len(p))()
-	return m.readInParts(p, off)
+	if n, err = m.readInParts(p, off); err == nil {
+		m.mediaError(MediaError{Offset: off})
+	}
+	return n, err
 }
 
 // checkBadBlocks fails if a range has a bad block. It tries those again whose time has come.
@@ -61,6 +85,7 @@ func (m *monitor) checkBadBlocks(off int64, bytes int) error {
 }
 
 // takeBadBlock returns a bad block of a range. It is due only if all of them are, and only for one caller.
+// Except for its first try after an opening, it also waits for the budget.
 func (m *monitor) takeBadBlock(off int64, bytes int) (at int64, due, found bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -70,7 +95,7 @@ func (m *monitor) takeBadBlock(off int64, bytes int) (at int64, due, found bool)
 	}
 	now := m.now()
 	for _, b := range bad {
-		if now.Before(b.retry) {
+		if now.Before(b.retry) || b.pause > 0 && m.mu.budget.exhausted(now) {
 			return b.off, false, true
 		}
 	}
@@ -89,7 +114,7 @@ func (m *monitor) healed(off int64) bool {
 	return true
 }
 
-// readInParts repeats a failed read up to its first bad block, and remembers that.
+// readInParts reads a range up to its first bad block, and remembers that.
 func (m *monitor) readInParts(p []byte, off int64) (int, error) {
 	block := m.BlockBytes()
 	singlyUntil := 0 // the end of a part that has failed
@@ -117,7 +142,6 @@ func (m *monitor) readInParts(p []byte, off int64) (int, error) {
 			return done, m.badBlockError(health.Read, at, err)
 		}
 	}
-	m.mediaError(MediaError{Offset: off})
 	return len(p), nil
 }
 
@@ -128,7 +152,8 @@ func (m *monitor) remember(off int64) {
 	added := m.mu.bad.add(b)
 	m.mu.Unlock()
 	if added {
-		m.mediaError(MediaError{Offset: off, BadBlock: true})
+		since, _ := m.suspect(off, m.BlockBytes())
+		m.mediaError(MediaError{Offset: off, BadBlock: true, Since: since})
 	}
 }
 
@@ -143,7 +168,7 @@ func (m *monitor) responds() bool {
 	buf := blockdev.Aligned(m.BlockBytes())
 	for _, off := range m.labels {
 		ticket := m.begin(health.Read)
-		_, err := m.IO.ReadAt(buf, off)
+		_, err := m.readDevice(buf, off)
 		m.apply(func(h *health.Machine) { h.End(ticket, off, len(buf), outcomeOf(health.Read, err), m.now()) })
 		if err == nil {
 			m.surfaceLost.Store(true)
@@ -203,6 +228,7 @@ func (m *monitor) checkWrite(off int64, bytes int, err error) error {
 // has spare ones, and may accept the write either way.
 func (m *monitor) readBack(off int64, bytes int) error {
 	m.mu.Lock()
+	m.mu.suspected.remove(off, bytes)
 	covered := slices.Clone(m.mu.bad.within(off, bytes))
 	m.mu.Unlock()
 	for _, b := range covered {
@@ -217,7 +243,7 @@ func (m *monitor) readBack(off int64, bytes int) error {
 func (m *monitor) probeRead(p []byte, off int64) error {
 	ticket := m.begin(health.Read)
 	defer m.endProbe(ticket)
-	_, err := m.IO.ReadAt(p, off)
+	_, err := m.readDevice(p, off)
 	return err
 }
 
@@ -233,8 +259,10 @@ func (m *monitor) badBlockError(op health.Op, off int64, cause error) error {
 type MediaError struct {
 	// Offset is its place on the device.
 	Offset int64
-	// BadBlock is set if the block there is unreadable, and was not known to be.
+	// BadBlock is set if a block there is unreadable, and was not known to be.
 	BadBlock bool
+	// Since is set with BadBlock. The bytes between it and Offset were skipped, and are taken for unreadable too.
+	Since int64
 }
 
 // MostlyUnreadable reports whether the label could be read, but none of the places that were tried across the device.
@@ -250,11 +278,12 @@ func (d *Disk) BadBlocks() (offsets []int64) {
 	return offsets
 }
 
-// SetBadBlocks replaces the blocks that are known to be unreadable. The next read of each goes to the device.
+// SetBadBlocks replaces the blocks that are known to be unreadable. The next read of each goes to the device,
+// as do those of suspected areas.
 func (d *Disk) SetBadBlocks(offsets []int64) {
 	d.monitor.mu.Lock()
 	defer d.monitor.mu.Unlock()
-	d.monitor.mu.bad = nil
+	d.monitor.mu.bad, d.monitor.mu.suspected = nil, nil
 	for _, off := range offsets {
 		if off%int64(d.monitor.BlockBytes()) == 0 {
 			d.monitor.mu.bad.add(badBlock{off: off})

@@ -28,17 +28,22 @@ type monitor struct {
 	goodPlace   atomic.Int64        // see surfaceReadable
 	searches    searches
 	outOfSpace  atomic.Bool // see Disk.OutOfSpace
-	surfaceLost atomic.Bool // see Disk.MostlyUnreadable
+	underway    underway
+	surfaceLost atomic.Bool   // see Disk.MostlyUnreadable
+	suspicions  atomic.Uint64 // counts the calls of areas.add
 
 	mu struct {
 		sync.Mutex
-		machine *health.Machine
-		bad     badBlocks
+		machine   *health.Machine
+		bad       badBlocks
+		budget    budget
+		suspected areas
 	}
 }
 
 func newMonitor(under blockdev.IO, subject string, l label.Label, o *OpenOptions) *monitor {
 	m := &monitor{IO: under, subject: subject, now: o.Now, changed: o.Changed, mediaError: o.MediaError, labels: l.Places()}
+	m.underway.rotating, m.underway.typical = l.Rotating, 4*seekingFrom
 	b := l.Baseline
 	baseline := health.Latency{health.Read: b.ReadP99, health.Write: b.FlushP99, health.Flush: b.FlushP99}
 	m.mu.machine = health.New(o.Limits, baseline, o.Now())

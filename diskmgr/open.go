@@ -143,7 +143,7 @@ func assemble(device held, under blockdev.IO, l label.Label, o OpenOptions) (*Di
 	}
 	d := &Disk{path: device.Path(), options: o, device: device, unused: l.Sequence <= 1 && l.Host == 0}
 	d.monitor = newMonitor(under, fmt.Sprintf("disk=%v path=%s", l.Disk, device.Path()), l, &d.options)
-	data, err := blockdev.NewRange(d.monitor, g.DataOffset, g.Data, g.BlockBytes)
+	data, err := newDataArea(d.monitor, g.DataOffset, g.Data, g.BlockBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ type search struct {
 	done     chan struct{} // closed by the function that begin returns
 }
 
-// await returns when no search overlaps the range.
+// await returns when no search lies within the range. A shorter read may miss the bad block, and need not wait.
 func (s *searches) await(off int64, bytes int) {
 	if s.count.Load() == 0 {
 		return
@@ -32,7 +32,7 @@ func (s *searches) await(off int64, bytes int) {
 
 func (s *searches) awaitLocked(off int64, bytes int) {
 	for {
-		i := slices.IndexFunc(s.running, func(r search) bool { return r.from < off+int64(bytes) && off < r.to })
+		i := slices.IndexFunc(s.running, func(r search) bool { return off <= r.from && r.to <= off+int64(bytes) })
 		if i < 0 {
 			return
 		}
@@ -43,7 +43,7 @@ func (s *searches) awaitLocked(off int64, bytes int) {
 	}
 }
 
-// begin waits as await does, and then keeps others from the range until end is called.
+// begin waits as await does, and then keeps others from reading all of the range until end is called.
 func (s *searches) begin(off int64, bytes int) (end func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

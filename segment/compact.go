@@ -69,8 +69,10 @@ func (c *compactor) run() {
 	paced := ashlar.WithPacer(ctx, l.opt.Pacer)
 	tick := ashlar.PollTicker(paced, compactEvery)
 	defer tick.Stop()
+	var skipped skipped
 	for {
 		for {
+			l.reportSkipped(ctx, &skipped)
 			asked := l.room.asked()
 			worked, err := c.step(c.classed(ctx), true)
 			if err != nil && ctx.Err() == nil && l.Err() == nil {
@@ -131,11 +133,14 @@ func (c *compactor) stepLocked(ctx context.Context, paced bool) (bool, error) {
 	i, empty := c.pick(c.wantsSpace() || !paced) // whoever waits for a step wants space
 	due := c.dueRetest()
 	damaged, owner := c.pickDamaged()
+	sparing := skippingSuspected(ctx)
 	switch {
+	case c.yields(paced):
+		return false, nil
 	case empty:
-		return true, c.free(ctx, i)
-	case due >= 0:
-		return true, c.runRetest(ctx, due)
+		return true, c.free(sparing, i)
+	case due >= 0 && !l.resting():
+		return true, c.runRetest(sparing, due)
 	case l.freeSegments() == 0:
 		return c.undo(ctx)
 	case l.outOfSpace():
@@ -143,11 +148,11 @@ func (c *compactor) stepLocked(ctx context.Context, paced bool) (bool, error) {
 	case owner != nil:
 		return true, c.seal(ctx, owner)
 	case damaged >= 0:
-		return true, c.move(ctx, damaged, paced)
+		return true, c.move(sparing, damaged, paced)
 	case i < 0:
 		return c.sealDead(ctx)
 	}
-	return true, c.move(ctx, i, paced)
+	return true, c.move(sparing, i, paced)
 }
 
 // classed makes compaction background work, unless writes may soon have to wait for it.

@@ -76,7 +76,7 @@ func (l *Log) located(op string, key Key, fn func(r *row) error) error {
 // device read of the cells that hold the range; a failed read or checksum is
 // tried once more, a bad block is not. Kinds: NotFound, Invalid (the range is beyond the piece),
 // Corrupt (if a CorruptError or a bad block is the cause, the rest of the piece may be sound),
-// Unavailable (deadline, or another I/O error, which is then the cause).
+// Unavailable (deadline, or another I/O error, which is then the cause), Busy (see sparing.go).
 // A piece of which a crash has left a part is not stored, but Corrupt, and its intact cells can be read singly.
 func (l *Log) ReadAt(ctx context.Context, key Key, dst []byte, off int64) error {
 	_, err := l.ReadSummed(ctx, key, dst, off)
@@ -130,7 +130,7 @@ func (l *Log) readRange(ctx context.Context, r *row, dst []byte, off int64) (uin
 		if buf, coded, err = l.fetchRecord(ctx, r, start-head, end-start+head); err != nil {
 			block := int64(l.block)
 			onlyCells := (start-head)/block == start/block // otherwise the bad block may be the header's
-			if ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded) || isBadBlock(err) && onlyCells {
+			if ctx.Err() != nil || errors.Is(err, context.DeadlineExceeded) || isDeclined(err) || isBadBlock(err) && onlyCells {
 				break
 			}
 			continue
@@ -155,8 +155,11 @@ func (l *Log) readRange(ctx context.Context, r *row, dst []byte, off int64) (uin
 
 // kindOfRead is the kind of a failed device read. A bad block calls for a repair, as a wrong checksum does.
 func kindOfRead(err error) ashlar.Kind {
-	if isBadBlock(err) {
+	switch {
+	case isBadBlock(err):
 		return ashlar.Corrupt
+	case isDeclined(err):
+		return ashlar.Busy
 	}
 	return ashlar.Unavailable
 }

@@ -162,7 +162,7 @@ func (l *Log) readRemnants(ctx context.Context, key Key, dst []byte, off int64, 
 			return sum, nil
 		}
 		if _, wrong := errors.AsType[*CorruptError](failure); !wrong && !isBadBlock(failure) {
-			err = l.fail("read", key, ashlar.Unavailable, failure)
+			err = l.fail("read", key, kindOfRead(failure), failure)
 		}
 	}
 	return 0, err

@@ -45,6 +45,9 @@ type fetched struct {
 
 // fetchRecord is fetchOf for a pinned record. The read may become part of a run.
 func (l *Log) fetchRecord(ctx context.Context, x *row, off, n int64) (*buffer, []byte, error) {
+	if err := l.admitRecord(ctx, x, off, n); err != nil { // before it waits for its turn
+		return nil, nil, err
+	}
 	if !l.opt.Rotating || !isRepair(ctx) || n > runMemberMax {
 		return l.fetchOf(ctx, x, off, n)
 	}
@@ -110,7 +113,7 @@ func (l *Log) serveRuns() {
 		}
 		first := &run[0].record
 		s := &l.table[first.segment]
-		if len(run) == 1 || s.marked(markDamaged) { // a bad block in a gap would cost the drive seconds
+		if len(run) == 1 || s.marked(markDamaged) || l.resting() { // a bad block in a gap would cost the drive seconds
 			l.readEach(run)
 			continue
 		}
@@ -140,7 +143,7 @@ func (l *Log) readRun(run []*runMember, class ashlar.IOClass) error {
 	for _, m := range run {
 		end = max(end, m.off+m.n)
 	}
-	ctx, cancel := l.limit(ashlar.WithIOClass(context.Background(), class))
+	ctx, cancel := l.limit(skippingSuspected(ashlar.WithIOClass(context.Background(), class)))
 	defer cancel()
 	buf, bytes, err := l.fetch(ctx, start, end-start)
 	if err != nil {

@@ -68,7 +68,7 @@ func (w *writer) storeInTurn(f *flight) error {
 // readInTurns fills p for a request that has its first turn, and ends the request.
 func (l *Log) readInTurns(ctx context.Context, r *sched.Request, p []byte) error {
 	for {
-		_, err := l.dev.ReadAt(p[:r.Granted()], r.Off)
+		_, err := l.readDevice(ctx, p[:r.Granted()], r.Off)
 		p = p[r.Granted():]
 		if err != nil || len(p) == 0 {
 			l.queue.Done(r)

@@ -53,7 +53,7 @@ func (l *Log) VerifyPaced(ctx context.Context, i int, pace func(bytes int)) (Rep
 		return Report{}, nil
 	}
 	v.life = l.life(i)
-	if err := v.run(ctx, pace); err != nil {
+	if err := v.run(skippingSuspected(ctx), pace); err != nil {
 		return v.report, l.fail("verify", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)
 	}
 	if !v.inUse() {
@@ -79,6 +79,7 @@ func (v *verification) inUse() bool {
 
 func (v *verification) run(ctx context.Context, pace func(bytes int)) error {
 	l, s := v.log, &v.log.table[v.segment]
+	v.awaitBudget(ctx, l.segBytes-int64(l.block), int64(l.block))
 	trailer, entries, ok := l.readFooter(ctx, v.segment)
 	if !ok {
 		var err error
@@ -91,6 +92,11 @@ func (v *verification) run(ctx context.Context, pace func(bytes int)) error {
 	}
 	v.sum.end = int64(trailer.End)
 	v.window = l.verifyWindow(ctx, v.segment, entries, &v.sum, pace)
+	read := v.window.read
+	v.window.read = func(p []byte, off int64) error {
+		v.awaitBudget(ctx, off, int64(len(p)))
+		return read(p, off)
+	}
 	if v.sum.end > 0 && !s.marked(markBadBlock) {
 		_, _ = v.window.span(0, 1) // the sum begins before the first record; an error comes again below
 	}
@@ -235,6 +241,7 @@ func (v *verification) checkHeaders(ctx context.Context, unchanged bool) error {
 
 func (v *verification) hasHeader(ctx context.Context) (bool, error) {
 	l := v.log
+	v.awaitBudget(ctx, 0, 2*int64(l.block))
 	buf, p, err := l.fetch(ctx, l.offset(v.segment), 2*int64(l.block))
 	if err != nil {
 		return false, err

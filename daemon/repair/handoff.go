@@ -12,6 +12,7 @@ import (
 	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/locate"
 	"ashlar/daemon/wire"
+	"ashlar/internal/diskstate"
 	"ashlar/internal/parallel"
 	"ashlar/placement/topology"
 )
@@ -84,7 +85,7 @@ func (w *work) abandoned(i int, at topology.Seat) bool {
 	if w.q.cfg.MoverSkips == nil || time.Now().UnixNano() < w.q.noLookupUntil.Load() {
 		return false
 	}
-	record, err := w.describeAt(i, at)
+	record, err := w.describeAt(i, at, diskstate.FullEffort)
 	if err != nil {
 		return false
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"ashlar"
+	"ashlar/internal/diskstate"
 	"ashlar/placement/topology"
 )
 
@@ -17,7 +18,8 @@ func (w *work) readsBack(i int) bool {
 	id := w.job.missed.Stripe
 	previous, filling := w.m.Before(id, i)
 	disk, _ := w.m.DiskByID(w.seat(i).Disk)
-	ordinary := filling && !previous.Live && !id.IsJournal() && w.job.failures == 0 && !disk.LastResort
+	rebuilds := filling && (!previous.Live || w.declined[i]) // a mover verifies what it could have copied
+	ordinary := rebuilds && !id.IsJournal() && w.job.failures == 0 && !disk.LastResort
 	fromDamage := w.corrupt[i] || w.salvaged || w.usedReadOnly()
 	return w.sample || !ordinary || fromDamage
 }
@@ -29,7 +31,7 @@ func (w *work) readBack(i int, at topology.Seat, data []byte) error {
 		if err := w.spend(len(back)); err != nil {
 			return err
 		}
-		if err := w.readAt(i, at, lo, back); err != nil {
+		if err := w.readAt(i, at, lo, back, diskstate.SkipSuspected); err != nil {
 			return err
 		}
 		if !bytes.Equal(back, data[lo:hi]) {

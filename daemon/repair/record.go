@@ -8,6 +8,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/internal/diskstate"
 )
 
 // Deleting is called before a piece is deleted from a disk of this host. If its stripe waits
@@ -17,7 +18,7 @@ func (q *Queue) Deleting(ctx context.Context, host wire.Pieces, at wire.PieceRan
 	if owner, queued := q.queuedOwner(at.Stripe); !queued || owner != (ashlar.Owner{}) {
 		return
 	}
-	if told, err := host.DescribePiece(ctx, at); err == nil {
+	if told, err := host.DescribePiece(diskstate.WithEffort(ctx, diskstate.SkipSuspected), at); err == nil {
 		q.correct(told)
 	}
 }

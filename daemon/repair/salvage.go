@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/internal/peer"
 	"ashlar/ec"
 	"ashlar/placement/topology"
 )
@@ -22,7 +23,7 @@ func (w *work) salvage(coder *ec.Coder, lo, hi int) error {
 	for i := range w.job.missed.Code.Pieces() {
 		for _, at := range w.places(i).Live {
 			source := ec.Source{Piece: i, Read: func(off int, dst []byte) error {
-				err := w.readAt(i, at, off, dst)
+				err := w.readAt(i, at, off, dst, peer.SalvageEffort(off, len(dst)))
 				w.used[i] = w.used[i] || err == nil
 				return err
 			}}

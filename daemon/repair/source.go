@@ -14,6 +14,7 @@ import (
 	"ashlar/daemon/locate"
 	"ashlar/daemon/stripe"
 	"ashlar/daemon/wire"
+	"ashlar/internal/diskstate"
 	"ashlar/placement/topology"
 )
 
@@ -33,26 +34,26 @@ func (w *work) places(i int) locate.Places { return w.q.find.Sources(w.m, w.job.
 const timeoutMin, timeoutsMax = 2 * time.Second, 4
 
 // readAt fills dst with verified bytes of a piece from one disk.
-func (w *work) readAt(i int, at topology.Seat, off int, dst []byte) error {
+func (w *work) readAt(i int, at topology.Seat, off int, dst []byte, effort diskstate.Effort) error {
 	r := wire.PieceRange{PieceID: w.id(i), Disk: at.Disk, Epoch: w.m.Epoch, Off: uint32(off)}
 	began := time.Now()
-	err := peer.Get(w.ctx, w.q.cfg.Dial, at.Host, callMax, r, dst)
-	if ashlar.Is(err, ashlar.Busy) || ashlar.Is(err, ashlar.Unavailable) && time.Since(began) >= timeoutMin {
+	err := peer.Get(peer.WithEffort(w.ctx, w.m, effort), w.q.cfg.Dial, at.Host, callMax, r, dst)
+	if ashlar.Is(err, ashlar.Busy) && effort < diskstate.WithinBudget || ashlar.Is(err, ashlar.Unavailable) && time.Since(began) >= timeoutMin {
 		w.timedOut.Store(true)
 	}
 	return err
 }
 
 // describeAt reads the record of a piece from one disk.
-func (w *work) describeAt(i int, at topology.Seat) (wire.Piece, error) {
+func (w *work) describeAt(i int, at topology.Seat, effort diskstate.Effort) (wire.Piece, error) {
 	r := wire.PieceRange{PieceID: w.id(i), Disk: at.Disk, Epoch: w.m.Epoch}
-	return peer.Call(w.ctx, w.q.cfg.Dial, at.Host, callMax, wire.Pieces.DescribePiece, r)
+	return peer.Call(peer.WithEffort(w.ctx, w.m, effort), w.q.cfg.Dial, at.Host, callMax, wire.Pieces.DescribePiece, r)
 }
 
 // describe reads the record of a piece from any disk that has it.
 func (w *work) describe(i int) (told wire.Piece, err error) {
 	err = w.places(i).Ask(w.ctx, func(at topology.Seat) (err error) {
-		told, err = w.describeAt(i, at)
+		told, err = w.describeAt(i, at, diskstate.FullEffort)
 		return err
 	})
 	if err == nil && told.Encrypted.NamesKey != 0 {
@@ -74,6 +75,7 @@ func (w *work) holds(i int, at topology.Seat) error {
 type sourceRead struct {
 	piece   int
 	dst     []byte
+	effort  diskstate.Effort
 	changed bool // one of its disks has it corrupt
 	err     error
 }
@@ -81,7 +83,7 @@ type sourceRead struct {
 // readSource changes only r, so that several may run at once.
 func (w *work) readSource(r *sourceRead, off int) {
 	r.err = w.places(r.piece).Ask(w.ctx, func(at topology.Seat) error {
-		err := w.readAt(r.piece, at, off, r.dst)
+		err := w.readAt(r.piece, at, off, r.dst, r.effort)
 		r.changed = r.changed || ashlar.Is(err, ashlar.Corrupt)
 		return err
 	})
@@ -101,7 +103,10 @@ func (w *work) sources(lo, hi int) ([][]byte, error) {
 		}
 		var wg sync.WaitGroup
 		for n := range reads {
-			reads[n] = sourceRead{piece: next[n], dst: free[n][:hi-lo]}
+			reads[n] = sourceRead{piece: next[n], dst: free[n][:hi-lo], effort: diskstate.WithinBudget}
+			if w.declined[next[n]] {
+				reads[n].effort = diskstate.SkipSuspected
+			}
 			wg.Go(func() { w.readSource(&reads[n], lo) })
 		}
 		wg.Wait()
@@ -110,6 +115,10 @@ func (w *work) sources(lo, hi int) ([][]byte, error) {
 			w.corrupt[r.piece] = w.corrupt[r.piece] || r.changed
 			if r.changed || ashlar.Is(r.err, ashlar.NotFound) {
 				damaged = append(damaged, r.piece)
+			}
+			if ashlar.Is(r.err, ashlar.Busy) && !w.declined[r.piece] { // it is asked again after the others
+				w.declined[r.piece], next, free = true, append(next, r.piece), append(free, r.dst)
+				continue
 			}
 			if r.err != nil {
 				w.bad[r.piece], w.gone[r.piece] = true, ashlar.Is(r.err, ashlar.NotFound)
@@ -138,7 +147,8 @@ func (w *work) sources(lo, hi int) ([][]byte, error) {
 }
 
 // candidates lists the pieces that may serve as sources, the slow and failing disks after the others, and
-// those reported missing last. Each stripe begins at another position, so that all disks share the reads.
+// those that have declined a read or were reported missing last.
+// Each stripe begins at another position, so that all disks share the reads.
 func (w *work) candidates() (list []int) {
 	first, _ := locate.Rebuilder(w.m, w.job.missed.Stripe, w.job.missed.Code)
 	var lastResort, missing []int
@@ -146,8 +156,8 @@ func (w *work) candidates() (list []int) {
 		i := (first + n) % w.job.missed.Code.Pieces()
 		switch places := w.places(i); {
 		case w.bad[i] || len(places.Live) == 0:
-		case slices.Contains(w.todo, i) && (w.corrupt[i] || !w.onReadOnly(i)): // look has tried the live disks
-		case w.job.missing[i]:
+		case slices.Contains(w.todo, i) && (w.corrupt[i] || !w.onReadOnly(i) && !w.declined[i]): // look has tried the live disks
+		case w.job.missing[i] || w.declined[i]:
 			missing = append(missing, i)
 		case len(places.LastResort) > 0:
 			lastResort = append(lastResort, i)

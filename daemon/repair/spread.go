@@ -12,6 +12,7 @@ import (
 	"ashlar/daemon/locate"
 	"ashlar/daemon/wire"
 	"ashlar/ec"
+	"ashlar/internal/diskstate"
 	"ashlar/placement/topology"
 )
 
@@ -99,7 +100,7 @@ func (w *work) suitableDisk(i int, staying locate.HandedOff) (topology.Seat, boo
 
 // copyPiece takes the header from the piece's record, because the report may be wrong.
 func (w *work) copyPiece(i int, from, to topology.Seat) error {
-	told, err := w.describeAt(i, from)
+	told, err := w.describeAt(i, from, diskstate.SkipSuspected)
 	if err != nil {
 		return err
 	}
@@ -118,7 +119,7 @@ func (w *work) copyPiece(i int, from, to topology.Seat) error {
 	if err := w.spend(2 * len(data)); err != nil {
 		return err
 	}
-	if err := w.columns(func(lo, hi int) error { return w.readAt(i, from, lo, data[lo:hi]) }); err != nil {
+	if err := w.columns(func(lo, hi int) error { return w.readAt(i, from, lo, data[lo:hi], diskstate.SkipSuspected) }); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(w.ctx, callMax)

@@ -45,7 +45,7 @@ func newDisk(cfg *Config, d Disk) *disk {
 
 // run scrubs until ctx ends.
 func (d *disk) run(ctx context.Context) {
-	ctx = ashlar.WithIOClass(ctx, ashlar.IOScrub)
+	ctx = diskstate.WithEffort(ashlar.WithIOClass(ctx, ashlar.IOScrub), diskstate.SkipSuspected) // repair is what insists
 	for ctx.Err() == nil {
 		pause, cancel := d.hurry.untilRequest(ctx)
 		d.cfg.clock.wait(pause, d.step(ctx))

@@ -12,13 +12,15 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/buffer"
+	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/locate"
 	"ashlar/daemon/wire"
 	"ashlar/ec"
+	"ashlar/internal/diskstate"
 	"ashlar/placement/topology"
 )
 
-// errSlow says that a read has skipped a disk, because that is late too often or a last resort.
+// errSlow says that a read has skipped a disk, because that is late too often, is a last resort, or has declined it.
 var errSlow = errors.New("its disk is slow")
 
 // askOwn starts the reads of the data pieces that hold the unit.
@@ -107,13 +109,17 @@ func (r *reading) late(slow *slowness) {
 }
 
 // start reads columns r of a piece into buf in the background, and sends the result to f.answers. It skips slow
-// disks unless slowToo is set.
+// disks unless slowToo is set. Only then, and not for a hedge, does it keep a disk from declining the read.
 func (f *fetch) start(piece int, at locate.Places, r ec.Range, buf *buffer.Buf, extra, slowToo bool) *reading {
 	f.flights++
 	buf.Retain() // the read's reference, which passes to the receiver of the result
 	far := f.isFar(at)
 	f.askedNear = f.askedNear || !far
-	ctx, cancel := context.WithTimeout(f.readContext(far), f.c.cfg.ReadTimeout)
+	effort := diskstate.WithinBudget
+	if slowToo && !f.hedging {
+		effort = diskstate.SkipSuspected
+	}
+	ctx, cancel := context.WithTimeout(peer.WithEffort(f.readContext(far), f.m, effort), f.c.cfg.ReadTimeout)
 	a, answers, under := answer{piece: piece, extra: extra, buf: buf, far: far}, f.answers, &reading{}
 	f.c.calls.Go(func() { // ends with its calls, which have a deadline together
 		defer cancel()
@@ -128,6 +134,12 @@ func (f *fetch) start(piece int, at locate.Places, r ec.Range, buf *buffer.Buf, 
 			switch {
 			case ashlar.Is(err, ashlar.Corrupt):
 				a.hurt, a.unread = true, true
+			case ashlar.Is(err, ashlar.Busy) && effort == diskstate.WithinBudget:
+				a.unread = true
+				return errSlow
+			case timedOut(err, a.took, f.c.cfg.ReadTimeout):
+				a.unread = true
+				a.delayed = append(a.delayed, place.Disk)
 			case err != nil && !ashlar.Is(err, ashlar.NotFound):
 				a.silent = append(a.silent, place.Disk)
 			}

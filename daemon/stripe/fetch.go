@@ -34,8 +34,8 @@ type answer struct {
 	took  time.Duration
 	far   bool // it is from another zone
 	// These are added to those of the fetch.
-	unread bool
-	silent []ashlar.DiskID
+	unread          bool
+	silent, delayed []ashlar.DiskID
 }
 
 // fetch reads one unit. It belongs to one goroutine; reads report to answers.
@@ -72,14 +72,16 @@ type fetch struct {
 
 	answers chan answer
 	flights int
+	hedging bool // the last widen was not a must
 	errs    []error
 	hurt    [ashlar.PiecesMax]bool // pieces that live disks have lost or changed
 	stale   bool                   // a host knows a newer map
 	few     bool                   // there are fewer than k good pieces where they were looked for
 	copyOf  int                    // with k = 1: the copy that was asked first
 	// unread says that bytes may be left to read: on a disk that was skipped, or in a damaged piece.
-	unread bool
-	silent []ashlar.DiskID // disks that failed a read without saying that the piece is damaged or absent
+	unread  bool
+	silent  []ashlar.DiskID // disks that failed a read without saying that the piece is damaged or absent
+	delayed []ashlar.DiskID // disks that let a read time out, as one does that retries a bad sector
 }
 
 // fetch reads and verifies one unit. It tries again under a newer map if the first was
@@ -257,6 +259,7 @@ func (f *fetch) take(a answer) {
 	f.hurt[i] = f.hurt[i] || a.hurt
 	f.unread = f.unread || a.unread
 	f.silent = append(f.silent, a.silent...)
+	f.delayed = append(f.delayed, a.delayed...)
 	if a.extra {
 		f.takeExtra(a)
 		return
@@ -339,6 +342,7 @@ func (f *fetch) widen(must bool) error {
 	}
 	n, k := f.u.stripe.Code.Pieces(), int(f.u.stripe.Code.K)
 	asked := 0
+	f.hedging = !must
 	for i := range 2 * n { // the slow disks only in the second round
 		here, coming := f.sources()
 		if !must {

@@ -26,7 +26,7 @@ const (
 	requestHeader = "Ashlar-Request"
 	// sumHeader has the CRC-32C of a request or a result. Versions 1 to 4 send it only with the result of a Fetch.
 	sumHeader = "Ashlar-Crc32c"
-	// classHeader has the caller's ashlar.IOClass, unless it is IOClient. A host that does not
+	// classHeader has the caller's class (classOf), unless that is 0. A host that does not
 	// know the header serves the call like a client's.
 	classHeader = "Ashlar-Io-Class"
 

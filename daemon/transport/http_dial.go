@@ -66,7 +66,7 @@ func (r *request) format(ctx context.Context, out *bytes.Buffer, addr string, ca
 	if r.inHeader != nil {
 		field(requestHeader, base64.StdEncoding.EncodeToString(r.inHeader))
 	}
-	if class := ashlar.IOClassOf(ctx); class != ashlar.IOClient {
+	if class := classOf(ctx); class != 0 {
 		field(classHeader, strconv.Itoa(int(class)))
 	}
 	if call.Sparse {

@@ -104,7 +104,7 @@ func (in *Incoming) begin(request []byte) (context.Context, []byte, error) {
 	ctx := in.Request.Context()
 	if sent := in.Request.Header.Get(classHeader); sent != "" {
 		if class, err := strconv.ParseUint(sent, 10, 8); err == nil {
-			ctx = ashlar.WithIOClass(ctx, ashlar.IOClass(class))
+			ctx = withClass(ctx, class)
 		}
 	}
 	if timeout > 0 {

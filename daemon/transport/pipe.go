@@ -19,7 +19,7 @@ import (
 //
 //	u32 length of the body | u32 CRC-32C of all that follows | u32 id of the call | u8 type | body
 //
-// A request's body is its timeout and its ashlar.IOClass as varints, its arguments and its payload.
+// A request's body is its timeout and its class (classOf) as varints, its arguments and its payload.
 // Each request gets exactly one response, in any order, even if it was cancelled. A pipe is only a shortcut:
 // each of its calls also exists in HTTP or gRPC, which serve whenever there is no pipe.
 const (

@@ -197,7 +197,7 @@ func (p *pipeClient) watch(ctx context.Context) {
 // newPipeRequest returns the packet of a call, which is still to be sealed.
 func newPipeRequest(ctx context.Context, call Call, payload []byte) *packet {
 	p := newPacket()
-	p.b = binary.AppendUvarint(appendTimeout(p.b, ctx), uint64(ashlar.IOClassOf(ctx)))
+	p.b = binary.AppendUvarint(appendTimeout(p.b, ctx), classOf(ctx))
 	p.b = append(append(append(p.b, call.Args...), call.Options...), payload...)
 	return p
 }

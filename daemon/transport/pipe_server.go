@@ -102,8 +102,8 @@ func openRequest(body []byte) (_ context.Context, _ context.CancelFunc, args []b
 	if err != nil || n <= 0 || class > math.MaxUint8 {
 		return ctx, func() {}, nil, ashlar.E(Call{Name: PipeCall}.op(), "", ashlar.Invalid, errMalformed)
 	}
-	if ashlar.IOClass(class) != ashlar.IOClient {
-		ctx = ashlar.WithIOClass(ctx, ashlar.IOClass(class))
+	if class != 0 {
+		ctx = withClass(ctx, class)
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(timeout, callMax))
 	return ctx, cancel, rest[n:], nil

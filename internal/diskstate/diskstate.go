@@ -1,7 +1,7 @@
 // Package diskstate names the states of a disk, for the daemon that finds them and the placement
 // quorum that reports them. docs/internals/disk-states.md has the table of the states and their changes.
 //
-// It also holds the error by which the disk monitor tells the log of a bad block, because those two
+// It also holds the terms in which readers, the log and the disk monitor speak of bad blocks, because those
 // do not import each other. It decides nothing and does no I/O.
 package diskstate
 

@@ -26,6 +26,7 @@ var permittedContextKeys = map[contextKey]string{
 	{"daemon/wire", "recorderKey"}:                "the trace of a request",
 	{".", "ioClassKey"}:                           "the priority of disk I/O; like a deadline, it applies to all the work of a call",
 	{"daemon/internal/callmem", "reservationKey"}: "the memory of a served call; it only makes the call wait",
+	{"internal/diskstate", "effortKey"}:           "lets a read spare a drive with bad sectors; without it the read only takes longer",
 	{".", "pacerKey"}:                             "lets the simulation slow down polling loops; it changes no result",
 
 	// Who calls. net/http and gRPC hand this to a handler only through its context.

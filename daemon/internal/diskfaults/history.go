@@ -115,10 +115,21 @@ func (h *History) AddErrors(op int, n uint64) {
 func (h *History) AddBadBlock(off int64) {
 	h.note(badBlocks, func(r *record) {
 		r.BadBlocks++
-		if len(r.BadAreas) < badAreasMax && !slices.Contains(r.BadAreas, off/areaBytes) {
-			r.BadAreas = append(r.BadAreas, off/areaBytes)
-		}
+		r.addAreas(off, off)
 	})
+}
+
+// AddBadRange counts the areas between two bad blocks, which were skipped instead of read.
+func (h *History) AddBadRange(first, last int64) {
+	h.change(func(r *record) { r.addAreas(first, last) })
+}
+
+func (r *record) addAreas(first, last int64) {
+	for area := first / areaBytes; area <= last/areaBytes && len(r.BadAreas) < badAreasMax; area++ {
+		if !slices.Contains(r.BadAreas, area) {
+			r.BadAreas = append(r.BadAreas, area)
+		}
+	}
 }
 
 // AddOtherError counts a request that failed on a working device and left no bad block.

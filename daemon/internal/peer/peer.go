@@ -15,8 +15,10 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
+	"ashlar/internal/diskstate"
 	"ashlar/internal/parallel"
 	"ashlar/placement/topology"
+	"ashlar/segment/format"
 )
 
 // Dial returns the disks of a host. It does not block.
@@ -37,6 +39,23 @@ func Call[I, Req, Reply any](ctx context.Context, dial Dial, id ashlar.HostID, l
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	return method(able, ctx, req)
+}
+
+// WithEffort is diskstate.WithEffort once all hosts know of efforts.
+func WithEffort(ctx context.Context, m *topology.Map, effort diskstate.Effort) context.Context {
+	if !m.Supports(topology.Level7) {
+		return ctx
+	}
+	return diskstate.WithEffort(ctx, effort)
+}
+
+// SalvageEffort returns the effort for a read of ec.Coder.Salvage. That repeats a long read cell by cell if it must,
+// so only a read within one cell is the last resort.
+func SalvageEffort(off, bytes int) diskstate.Effort {
+	if off/format.CellBytes == (off+bytes-1)/format.CellBytes {
+		return diskstate.FullEffort
+	}
+	return diskstate.SkipSuspected
 }
 
 // Has asks a disk which of some pieces it has.

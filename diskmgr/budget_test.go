@@ -1,0 +1,118 @@
+package diskmgr
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"ashlar"
+	"ashlar/diskmgr/blockdev"
+	"ashlar/diskmgr/health"
+	"ashlar/diskmgr/label"
+	"ashlar/internal/diskstate"
+)
+
+// scratched is a drive of a terabyte with one bad area and a clock of its own, for one goroutine.
+type scratched struct {
+	blockdev.IO
+	from, to int64
+	retry    time.Duration
+	now      time.Time
+	failures int
+	reported []MediaError
+}
+
+func (*scratched) Bytes() int64                           { return 1 << 40 }
+func (*scratched) BlockBytes() int                        { return 4096 }
+func (*scratched) WriteAt(p []byte, _ int64) (int, error) { return len(p), nil }
+
+func (s *scratched) ReadAt(p []byte, off int64) (int, error) {
+	if off >= s.to || off+int64(len(p)) <= s.from {
+		return len(p), nil
+	}
+	s.failures++
+	s.now = s.now.Add(s.retry)
+	return 0, unix.EIO
+}
+
+func scratchedMonitor(bytes int64, retry time.Duration) (*monitor, *scratched) {
+	s := &scratched{from: ashlar.GiB, to: ashlar.GiB + bytes, retry: retry, now: time.Unix(1e9, 0)}
+	return newMonitor(s, "", label.Label{}, &OpenOptions{
+		Limits: health.DefaultLimits(), Now: func() time.Time { return s.now },
+		MediaError: func(e MediaError) { s.reported = append(s.reported, e) },
+	}), s
+}
+
+func TestAScanPassesABadAreaInFewSteps(t *testing.T) {
+	for _, c := range []struct {
+		bytes       int64
+		failuresMax int
+		contiguous  bool
+	}{{4096, 1, false}, {256 * ashlar.KiB, 1, false}, {8 * ashlar.MiB, 3, true}, {ashlar.GiB, 7, true}} {
+		t.Run(fmt.Sprint(c.bytes), func(t *testing.T) {
+			m, s := scratchedMonitor(c.bytes, 7*time.Second)
+			buf, skipped := make([]byte, 64*ashlar.KiB), int64(0)
+			for off := int64(0); off < 4*ashlar.GiB; off += int64(len(buf)) {
+				if _, err := m.read(buf, off, diskstate.SkipSuspected); err != nil {
+					skipped += int64(len(buf))
+				}
+			}
+			if s.failures > c.failuresMax || skipped < c.bytes || skipped > 3*c.bytes+3*marginFirst {
+				t.Errorf("%d reads have failed, and %d bytes were not read", s.failures, skipped)
+			}
+			if last := s.reported[len(s.reported)-1]; !last.BadBlock || (last.Since < last.Offset) != c.contiguous {
+				t.Errorf("the monitor has reported %+v", s.reported)
+			}
+		})
+	}
+}
+
+func TestFailedReadsKeepToTheirShare(t *testing.T) {
+	for _, retry := range []time.Duration{20 * time.Millisecond, time.Second, 7 * time.Second, 30 * time.Second} {
+		m, s := scratchedMonitor(ashlar.GiB, retry)
+		random, buf, began := rand.New(rand.NewPCG(1, 2)), make([]byte, 4096), s.now
+		for range 50_000 {
+			m.read(buf, random.Int64N(4*ashlar.GiB/4096)*4096, diskstate.WithinBudget)
+			s.now = s.now.Add(10 * time.Millisecond)
+			if spent := time.Duration(s.failures) * retry; spent > s.now.Sub(began)/failedShare+failedBurst+2*retry {
+				t.Fatalf("failures of %v have taken %v of %v", retry, spent, s.now.Sub(began))
+			}
+		}
+		if s.failures == 0 {
+			t.Errorf("no read of %v has failed", retry)
+		}
+	}
+}
+
+func TestEffortDecidesWhatIsTried(t *testing.T) {
+	m, s := scratchedMonitor(4096, 7*time.Second)
+	buf, near, far := make([]byte, 4096), s.to+4096, int64(0)
+	want := func(when string, off int64, byEffort ...error) {
+		t.Helper()
+		for effort, cause := range byEffort {
+			if _, err := m.read(buf, off, diskstate.Effort(effort)); !errors.Is(err, cause) {
+				t.Errorf("%s, a read at %#x with effort %d returns %v, want %v", when, off, effort, err, cause)
+			}
+		}
+	}
+	bad, declined := diskstate.ErrBadBlock, diskstate.ErrDeclined
+	want("at first", near, nil, nil, nil, nil)
+	m.read(buf, s.from, diskstate.WithinBudget)
+	want("after a failure", near, nil, bad, bad, bad)
+	want("after a failure", far, nil, nil, declined, declined)
+	s.now = s.now.Add(failedShare * s.retry)
+	want("after the rest", near, nil, bad, bad, bad)
+	want("after the rest", far, nil, nil, nil, declined)
+	if _, err := m.WriteAt(buf, near); err != nil {
+		t.Fatal(err)
+	}
+	want("after a write", near, nil, nil, nil, declined)
+	want("beside a write", near+4096, nil, bad, bad, bad)
+	if s.failures != 1 {
+		t.Errorf("%d reads have failed", s.failures)
+	}
+}

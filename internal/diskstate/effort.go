@@ -1,0 +1,45 @@
+package diskstate
+
+import (
+	"context"
+	"errors"
+)
+
+// Effort says how much a read may cost a drive that has bad sectors. A failed read stops a drive for seconds, so
+// whoever has another source for the bytes asks with less effort first.
+//
+// A read that is skipped fails with ErrBadBlock, and its piece is rebuilt. That proves nothing about the bytes:
+// nobody may give them up before a read with FullEffort has failed too.
+type Effort uint8
+
+// The efforts, greatest first. Each includes the limits of those before it. The numbers travel between hosts.
+const (
+	// FullEffort tries everything but the blocks that are known to be bad. It is for bytes that exist nowhere else.
+	FullEffort Effort = iota
+	// SkipSuspected skips the areas around failed reads.
+	SkipSuspected
+	// WithinBudget is declined while the drive has used up its time for failed reads.
+	WithinBudget
+	// SoundDriveOnly is declined by a drive with any bad place. It is for reading all of a disk, which would meet the others.
+	SoundDriveOnly
+)
+
+// ErrDeclined is the cause of a read that was not tried for the sake of the drive. Its kind is Busy. The place is
+// not suspected, and a read with SkipSuspected is served.
+var ErrDeclined = errors.New("the drive has bad sectors or is stalled, and serves only reads that have no other source")
+
+type effortKey struct{}
+
+// WithEffort returns a context whose reads of pieces have that effort, on this host and on others.
+func WithEffort(ctx context.Context, e Effort) context.Context {
+	if e == EffortOf(ctx) {
+		return ctx
+	}
+	return context.WithValue(ctx, effortKey{}, min(e, SoundDriveOnly))
+}
+
+// EffortOf returns FullEffort for a context that has none, so a call that loses the value only takes longer.
+func EffortOf(ctx context.Context) Effort {
+	e, _ := ctx.Value(effortKey{}).(Effort)
+	return e
+}
