@@ -23,9 +23,12 @@ const (
 	failedReadsMax = 24
 )
 
-// eventually fails the run unless try succeeds within the lag.
+// eventually fails the run unless try succeeds within the lag. That begins anew while bad sectors delay an opening.
 func (r *run) eventually(lag time.Duration, try func() error) {
 	for began := time.Now(); r.failure == nil; {
+		if r.awaitsOpening() {
+			began = time.Now()
+		}
 		late := time.Since(began) > lag
 		err := try()
 		if err == nil {

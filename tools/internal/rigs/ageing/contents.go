@@ -23,7 +23,14 @@ const (
 	firstSegment = label.AreaBytes + format.EndBytes
 )
 
-var wholeDrive = span{0, driveBytesMax}
+// size is that of a new drive, with the segments that a claim gives it.
+type size struct{ newBytes, segmentBytes int64 }
+
+var (
+	smallDrive = size{DriveBytes, segmentBytes}
+	largeDrive = size{4*ashlar.GiB + 2*label.AreaBytes, 64 * ashlar.MiB}
+	wholeDrive = span{0, largeDrive.grownBytes()}
+)
 
 func (d *Drive) dataEnd() int64 { return d.Bytes() - label.AreaBytes }
 
@@ -44,9 +51,9 @@ func (d *Drive) isUnused(block span) bool {
 	return !(span{label.AreaBytes, d.dataEnd()}).contains(block) && !slices.ContainsFunc(d.labels(), block.overlaps)
 }
 
-func segmentAround(off int64) span {
-	from := off - (off-firstSegment)%segmentBytes
-	return span{from, from + segmentBytes}
+func (s size) segmentAround(off int64) span {
+	from := off - (off-firstSegment)%s.segmentBytes
+	return span{from, from + s.segmentBytes}
 }
 
 type pieceID struct {
@@ -68,6 +75,7 @@ func (r *record) id() pieceID { return pieceID{r.Stripe, r.Piece} }
 
 // contents follows the log on a drive by decoding what is flushed to it.
 type contents struct {
+	size
 	disk        ashlar.DiskID
 	newest      map[pieceID]*record
 	intact      func(span) bool
@@ -146,7 +154,7 @@ func (c *contents) decode(p []byte, off int64) {
 		}
 		at += next
 		if h, err := format.DecodeHeader(p[at:]); err == nil {
-			c.beginSegment(h, segmentAround(off+int64(at)))
+			c.beginSegment(h, c.segmentAround(off+int64(at)))
 		} else if r, err := format.DecodeRecord(p[at:], c.disk); err == nil {
 			c.add(r, p[at:], off+int64(at))
 		} else if footer, err := format.DecodeTrailer(p[at:]); err == nil {

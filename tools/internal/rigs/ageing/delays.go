@@ -1,14 +1,55 @@
 package ageing
 
-// Requests have deadlines, so one may fail while a drive that it needs is busy. No other GET may be repeated.
+// Requests have deadlines, so one may fail while a drive that it needs is slow or is being opened. No other GET may be
+// repeated, not even one that meets bad sectors.
 
 import (
 	"slices"
 	"time"
 )
 
-// retryLag is how long after a failed request a drive may still count as hanging, or work off its queue.
-const retryLag = 15 * time.Second
+// openingFailuresMax bounds the failed reads of one opening, whose scan cannot skip what it does not know.
+const openingFailuresMax = 100
+
+// mapLag is how long a disk that has been opened may be missing from the cluster map.
+const mapLag = 5 * time.Second
+
+// opening is the recovery of a drive's log. It ends with the first record that is flushed, or after serveLag
+// without a failed read.
+type opening struct {
+	until    time.Time
+	failures int
+}
+
+func (d *Drive) beginOpeningLocked() { d.opening = opening{until: time.Now().Add(serveLag)} }
+
+func (d *Drive) endOpeningLocked() {
+	if d.delayedOpeningLocked(time.Now()) {
+		d.busyForLocked(mapLag)
+	}
+	d.opening = opening{}
+}
+
+// delayOpeningLocked notes a failed read.
+func (d *Drive) delayOpeningLocked() {
+	if time.Now().Before(d.opening.until) && d.opening.failures < openingFailuresMax {
+		d.opening = opening{time.Now().Add(d.retryTime + serveLag), d.opening.failures + 1}
+	}
+}
+
+// delayedOpeningLocked reports whether bad sectors may still have kept the drive from serving at that time.
+func (d *Drive) delayedOpeningLocked(t time.Time) bool {
+	return d.opening.failures > 0 && d.opening.until.After(t)
+}
+
+// awaitsOpening reports whether that holds for any drive now.
+func (r *run) awaitsOpening() bool {
+	return slices.ContainsFunc(r.drives, func(d *Drive) bool {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		return d.delayedOpeningLocked(time.Now())
+	})
+}
 
 func (d *Drive) busyForLocked(lag time.Duration) {
 	if until := time.Now().Add(lag); until.After(d.busyUntil) {
@@ -19,7 +60,7 @@ func (d *Drive) busyForLocked(lag time.Duration) {
 func (d *Drive) busySince(t time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.mode == slow || d.busyUntil.After(t)
+	return d.mode == slow || d.busyUntil.After(t) || d.delayedOpeningLocked(t)
 }
 
 // mayBeDelayed reports whether a GET that began at that time may fail although the object is readable.

@@ -6,6 +6,9 @@
 //
 // In the simulation, the seed also decides a Wiring. A disk with two paths must survive the loss of the one in use.
 //
+// A failed read takes a drive 1 to 30 seconds. Bad areas reach a gigabyte on the large drives of every fifth seed.
+// Measure runs a Trial instead of faults.
+//
 // After each step:
 //
 //   - Every object with enough readable bytes is read correctly, and no object is read wrongly.
@@ -16,8 +19,9 @@
 //   - No bad block has been read again and again.
 //
 // A read must succeed at its first attempt, unless a server has just restarted, or the object needs a drive
-// that is slow, is retrying a bad sector, or has just returned. Then it may be repeated for 90 seconds, or for
-// 10 minutes after a restart with slow or damaged drives, or after a damaged drive has returned.
+// that is slow or has just returned. Then it may be repeated for 90 seconds, or for
+// 10 minutes after a restart with slow or damaged drives, or after a damaged drive has returned. A drive that is
+// being opened also gets the time of up to 100 failed reads.
 //
 // The first rule has one exception. A single server that starts without more than m of its drives may
 // lack every copy of the journal's end. It cannot rule out that its metadata has gone back in time, so

@@ -2,6 +2,7 @@ package ageing
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -12,7 +13,7 @@ import (
 )
 
 const (
-	// DriveBytes is the size of every new drive.
+	// DriveBytes is the size of a new drive, unless it is large.
 	DriveBytes = 130 * ashlar.MiB
 	blockBytes = 4096
 	flushTime  = 2 * time.Millisecond
@@ -75,6 +76,7 @@ type Drive struct {
 	medium *simdev.Device // what was written, without the defects
 	paths  *pathCounts
 
+	size
 	addedBytes atomic.Int64 // see grow.go
 
 	mu      sync.Mutex
@@ -82,14 +84,17 @@ type Drive struct {
 	changed chan struct{} // closed when the mode changes
 	// slowTime is what each request takes in mode slow, and retryTime what a failing one takes.
 	slowTime, retryTime time.Duration
-	defects             []defect         // by block
-	aims                map[int64]string // the hard path that meeting a bad block counts as
-	failedReads         map[int64]int    // by the first bad block of the request
-	shown               map[int64]bool   // the blocks whose defect was met
+	defects             []defect // by block
+	aims                []aimed
+	failedReads         map[int64]int  // by the first bad block of the request
+	shown               map[int64]bool // the blocks whose defect was met
 	corrupted           []corruption
 	met                 string // how a fault has shown itself to the server; empty if none has
 	contents            contents
 	busyUntil           time.Time // see delays.go
+	opening             opening
+	serial              bool // it serves one request at a time: see trial.go
+	freeAt              time.Time
 
 	// The rest belongs to the goroutine of Play.
 	suspect  bool      // it has had a fault, so the status may name it
@@ -102,24 +107,39 @@ type Drive struct {
 	bursts   []span    // of bad sectors
 }
 
+// aimed is a place with the hard path that meeting one of its bad blocks counts as.
+type aimed struct {
+	span
+	path string
+}
+
+func (d *Drive) aimLocked(block int64) string {
+	for _, a := range slices.Backward(d.aims) {
+		if a.overlaps(blockAt(block * blockBytes)) {
+			return a.path
+		}
+	}
+	return ""
+}
+
 // corruption is a cell with wrong bytes. Whoever reads all of it must notice.
 type corruption struct {
 	record *record
 	cell   span
 }
 
-func newDrive(number, server int, paths *pathCounts) *Drive {
+func newDrive(number, server int, size size, paths *pathCounts) *Drive {
 	d := &Drive{
-		Number: number, Server: server, medium: simdev.New(driveBytesMax, blockBytes, uint64(number)), paths: paths,
-		mode: working, changed: make(chan struct{}), defects: make([]defect, driveBytesMax/blockBytes),
-		shown: map[int64]bool{}, aims: map[int64]string{}, failedReads: map[int64]int{},
+		Number: number, Server: server, medium: simdev.New(size.grownBytes(), blockBytes, uint64(number)), paths: paths, size: size,
+		mode: working, changed: make(chan struct{}), defects: make([]defect, size.grownBytes()/blockBytes),
+		shown: map[int64]bool{}, failedReads: map[int64]int{},
 	}
-	d.contents = contents{newest: map[pieceID]*record{}, lastFlush: map[uint64]int{}, lastWritten: map[*record]bool{}, intact: d.intactLocked}
+	d.contents = contents{size: size, newest: map[pieceID]*record{}, lastFlush: map[uint64]int{}, lastWritten: map[*record]bool{}, intact: d.intactLocked}
 	return d
 }
 
 // Bytes implements blockdev.IO.
-func (d *Drive) Bytes() int64 { return DriveBytes + d.addedBytes.Load() }
+func (d *Drive) Bytes() int64 { return d.newBytes + d.addedBytes.Load() }
 
 // BlockBytes implements blockdev.IO.
 func (d *Drive) BlockBytes() int { return blockBytes }
@@ -131,7 +151,7 @@ func (d *Drive) Discard(off, length int64) error { return nil }
 func (d *Drive) ReadAt(p []byte, off int64) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.respondLocked(); err != nil {
+	if err := d.respondLocked(len(p)); err != nil {
 		return 0, err
 	}
 	request := span{off, off + int64(len(p))}
@@ -142,7 +162,7 @@ func (d *Drive) ReadAt(p []byte, off int64) (int, error) {
 			if !d.isUnused(blockAt(b * blockBytes)) {
 				d.meetLocked(b, "a read has failed")
 			}
-			d.paths.reach(d.aims[b])
+			d.paths.reach(d.aimLocked(b))
 			d.retryLocked()
 			return 0, syscall.EIO
 		}
@@ -172,7 +192,7 @@ const flippedByte = 40
 func (d *Drive) WriteAt(p []byte, off int64) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.respondLocked(); err != nil {
+	if err := d.respondLocked(len(p)); err != nil {
 		return 0, err
 	}
 	if d.mode == readOnly {
@@ -208,13 +228,17 @@ func (d *Drive) Flush() error {
 	time.Sleep(flushTime)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.respondLocked(); err != nil {
+	if err := d.respondLocked(0); err != nil {
 		return err
 	}
 	if err := d.medium.Flush(); err != nil {
 		return err
 	}
-	return d.contents.flushed(d.medium)
+	err := d.contents.flushed(d.medium)
+	if d.contents.lastBatch == d.contents.flushes {
+		d.endOpeningLocked()
+	}
+	return err
 }
 
 // meetLocked notes that a defect has shown itself. It counts once: an operator who clears a disk accepts
@@ -227,7 +251,10 @@ func (d *Drive) meetLocked(block int64, how string) {
 }
 
 // respondLocked waits as long as the mode demands, and fails if the drive is gone.
-func (d *Drive) respondLocked() error {
+func (d *Drive) respondLocked(bytes int) error {
+	if d.serial {
+		d.occupyLocked(accessTime + time.Duration(bytes)*byteTime)
+	}
 	if d.mode == slow {
 		d.sleepLocked(d.slowTime)
 	}
@@ -245,8 +272,12 @@ func (d *Drive) respondLocked() error {
 
 // retryLocked takes the time of a request that fails.
 func (d *Drive) retryLocked() {
-	d.busyForLocked(d.retryTime + retryLag)
-	d.sleepLocked(d.retryTime)
+	d.delayOpeningLocked()
+	if d.serial {
+		d.occupyLocked(d.retryTime)
+	} else {
+		d.sleepLocked(d.retryTime)
+	}
 }
 
 func (d *Drive) sleepLocked(t time.Duration) {
@@ -267,6 +298,7 @@ func (d *Drive) setMode(m mode) {
 	d.mode = m
 	d.contents.interrupt()
 	d.busyForLocked(serveLag)
+	d.beginOpeningLocked()
 	close(d.changed)
 	d.changed = make(chan struct{})
 }
@@ -283,6 +315,7 @@ func (d *Drive) cutPower() {
 	defer d.mu.Unlock()
 	d.medium.CutKeeping(0)
 	d.contents.unflushed = nil
+	d.beginOpeningLocked()
 	d.contents.interrupt()
 }
 
@@ -291,16 +324,16 @@ func (d *Drive) spoil(s span, with defect, aim string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.suspect = true
-	for b, end := s.blocks(); b < end; b++ {
+	for b, end := s.blocks(); b < min(end, int64(len(d.defects))); b++ {
 		d.defects[b] = max(d.defects[b], with)
-		if with.unreadable() {
-			d.aims[b] = aim
-		}
+	}
+	if with.unreadable() {
+		d.aims = append(d.aims, aimed{s, aim})
 	}
 }
 
 func (d *Drive) intactLocked(s span) bool {
-	for b, end := s.blocks(); b < end; b++ {
+	for b, end := s.blocks(); b < min(end, int64(len(d.defects))); b++ {
 		at := b*blockBytes + flippedByte
 		if d.defects[b] > flipped || d.defects[b] == flipped && s.contains(span{at, at + 1}) {
 			return false

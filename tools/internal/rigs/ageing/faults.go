@@ -3,6 +3,8 @@ package ageing
 import (
 	"slices"
 	"time"
+
+	"ashlar"
 )
 
 // fault is a kind of step. Its function gets a drive that is in use and not impaired.
@@ -24,6 +26,7 @@ var faults = []fault{
 	{"silent corruption", 3, true, (*run).corrupt},
 	{"damage all over a stripe", 2, true, (*run).scatter},
 	{"an object is destroyed", 1, false, (*run).destroyObject},
+	{badAreaFault, 0, true, (*run).scratch}, // each schedule has one
 	{"a slow drive", 1, false, (*run).slowDown},
 	{"a hanging drive", 2, false, (*run).hang},
 	{"a read-only drive", 2, false, (*run).protect},
@@ -87,6 +90,17 @@ func (r *run) badData(d *Drive) {
 	}
 }
 
+const badAreaFault = "a contiguous bad area"
+
+// scratch makes up to a quarter of a drive unreadable, around one of its pieces.
+func (r *run) scratch(d *Drive) {
+	bytes := d.newBytes / 4 / ashlar.MiB * ashlar.MiB / oneOf[int64](r.rand, 1, 1, 8, 128)
+	for _, p := range piecesOn(d, r.stripes(), 1) {
+		from := max(firstSegment, blockAt(p.head.from-r.rand.Int64N(bytes)).from)
+		r.damage(d, span{from, from + bytes}, r.badSector(), pathBadArea)
+	}
+}
+
 // badBatch hits more drives than the erasure code can lose.
 func (r *run) badBatch(*Drive) {
 	for _, d := range shuffled(r.rand, r.drives)[:parity+1+r.rand.IntN(3)] {
@@ -130,7 +144,7 @@ func (r *run) badLabels(d *Drive) {
 // badSegment hits segments with live data. The footer of an open one is yet to be written.
 func (r *run) badSegment(d *Drive) {
 	for _, p := range piecesOn(d, r.stripes(), 2) {
-		s := segmentAround(p.head.from)
+		s := d.segmentAround(p.head.from)
 		for _, block := range shuffled(r.rand, []int64{0, 1, -2, -1})[:1+r.rand.IntN(3)] {
 			if block >= 0 {
 				r.damage(d, blockAt(s.from+block*blockBytes), r.anyDefect(), pathBadHeader)

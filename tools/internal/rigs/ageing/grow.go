@@ -5,13 +5,12 @@ import (
 	"slices"
 )
 
-const (
-	// growEvery is the mean number of steps for each disk that grows.
-	growEvery = 8
-	// growBytes exceeds the segments that bad blocks take out of use meanwhile.
-	growBytes     = 6 * segmentBytes
-	driveBytesMax = DriveBytes + growBytes
-)
+// growEvery is the mean number of steps for each disk that grows.
+const growEvery = 8
+
+// growBytes exceeds the segments that bad blocks take out of use meanwhile.
+func (s size) growBytes() int64  { return s.newBytes / 2 / s.segmentBytes * s.segmentBytes }
+func (s size) grownBytes() int64 { return s.newBytes + s.growBytes() }
 
 // A Grower is a Cluster that has `ashlar disk grow`.
 type Grower interface {
@@ -37,7 +36,7 @@ func (r *run) grow(server int) {
 	before := cluster.Capacity(d)
 	r.Logf("  ashlar disk grow %s", d.Name)
 	d.suspect = true // the status names a closed disk
-	d.addedBytes.Add(growBytes)
+	d.addedBytes.Add(d.growBytes())
 	r.must(cluster.Grow(d))
 	d.setMode(working) // the log recovers, as after an outage
 	if !hangs && r.rand.IntN(2) == 0 {
@@ -57,5 +56,5 @@ func (r *run) grow(server int) {
 func (d *Drive) canGrow() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.Bytes() < driveBytesMax && d.intactLocked(d.labels()[0]) && d.intactLocked(d.labels()[1])
+	return d.Bytes() < d.grownBytes() && d.intactLocked(d.labels()[0]) && d.intactLocked(d.labels()[1])
 }

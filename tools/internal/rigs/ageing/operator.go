@@ -108,7 +108,7 @@ func (r *run) follow(d *Drive, c health.Code, healthy bool) error {
 }
 
 // replace puts a new drive into a free bay. The old one stays until the rebuild is done.
-func (r *run) replace(old *Drive) {
+func (r *run) replace(old *Drive) *Drive {
 	r.Logf("  ashlar disk replace %s", old.Name)
 	d := r.addDrive(old.Server)
 	d.Name = old.Name
@@ -122,6 +122,7 @@ func (r *run) replace(old *Drive) {
 	} else {
 		r.paths.reach(pathEmptied)
 	}
+	return d
 }
 
 func (r *run) pull(d *Drive) {

@@ -14,7 +14,7 @@ import (
 // writeStripe has a real log write one piece of a 4+2 stripe to each of six drives.
 func writeStripe(t *testing.T, o *object) (drives []*Drive) {
 	for i := range 6 {
-		d := newDrive(i, 0, nil)
+		d := newDrive(i, 0, smallDrive, nil)
 		area, err := blockdev.NewRange(d, label.AreaBytes, d.dataEnd()-label.AreaBytes, blockBytes)
 		if err != nil {
 			t.Fatal(err)

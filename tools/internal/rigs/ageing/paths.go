@@ -14,6 +14,7 @@ const (
 	pathBadHeader   = "a read meets a bad sector in a segment header"
 	pathBadFooter   = "a read meets a bad sector in a footer"
 	pathGrown       = "a read meets a burst that has grown"
+	pathBadArea     = "a read meets a contiguous bad area"
 	pathCorruptRead = "a read returns wrong bytes"
 	pathWriteHeals  = "a write heals a bad sector"
 	pathWriteFails  = "a write fails on a bad sector"
@@ -45,7 +46,7 @@ func HardPaths() []string {
 		pathWriteHeals, pathWriteFails, pathWriteInVain, pathScrubbed, pathAssembled, pathLastResort, pathUnreadable,
 		pathNamed(slow), pathNamed(hanging), pathNamed(readOnly), pathNamed(dropped), pathNamed(dead), pathErased,
 		pathReturned, pathRemembered, pathWhileOff, pathReplaced, pathEmptied, pathReleased, pathEnlarged, pathCleared,
-		pathAlerted, pathResolved,
+		pathAlerted, pathResolved, pathBadArea,
 	}
 }
 

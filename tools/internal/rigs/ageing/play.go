@@ -110,10 +110,7 @@ type run struct {
 // Play installs the cluster and takes it through the schedule. It returns how often each hard path
 // was reached, and the first violation.
 func Play(s Schedule, c Cluster) (paths map[string]int, err error) {
-	r := &run{Cluster: c, schedule: s, rand: rand.New(rand.NewPCG(s.Seed, 1)), paths: pathCounts{counts: map[string]int{}}, alerted: map[string]bool{}}
-	for i := range s.Servers * s.Drives {
-		r.addDrive(i / s.Drives)
-	}
+	r := newRun(s, c)
 	if err := c.Install(r.drives); err != nil {
 		return nil, err
 	}
@@ -133,6 +130,14 @@ func Play(s Schedule, c Cluster) (paths map[string]int, err error) {
 	return r.paths.all(), r.failure
 }
 
+func newRun(s Schedule, c Cluster) *run {
+	r := &run{Cluster: c, schedule: s, rand: rand.New(rand.NewPCG(s.Seed, 1)), paths: pathCounts{counts: map[string]int{}}, alerted: map[string]bool{}}
+	for i := range s.Servers * s.Drives {
+		r.addDrive(i / s.Drives)
+	}
+	return r
+}
+
 func (r *run) must(err error) {
 	if r.failure == nil && err != nil {
 		r.failure = err
@@ -140,8 +145,15 @@ func (r *run) must(err error) {
 }
 
 func (r *run) addDrive(server int) *Drive {
-	d := newDrive(r.drivesMade, server, &r.paths)
-	d.retryTime = r.Compress(oneOf(r.rand, time.Second, 2*time.Second, 7*time.Second))
+	size := smallDrive
+	if r.schedule.Large {
+		size = largeDrive
+	}
+	d := newDrive(r.drivesMade, server, size, &r.paths)
+	d.retryTime = r.Compress(oneOf[time.Duration](r.rand, 1, 2, 7, 7, 15, 30) * time.Second)
+	if r.schedule.Trial != "" {
+		d.serial, d.retryTime = true, trialRetry
+	}
 	r.drivesMade++
 	r.drives = append(r.drives, d)
 	return d

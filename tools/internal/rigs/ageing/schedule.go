@@ -21,7 +21,11 @@ type Schedule struct {
 	// Servers have Drives each. They use the erasure code 4+2, and 1+2 for small objects.
 	Servers, Drives int
 	Wiring          Wiring
-	Steps           []Step
+	// Large drives have 4 GiB.
+	Large bool
+	Steps []Step
+	// Trial, if set, is measured instead of the steps.
+	Trial Trial
 }
 
 // Step is one fault. Its targets are chosen when it happens.
@@ -58,6 +62,7 @@ func Generate(seed uint64) Schedule {
 		}
 		s.Steps = append(s.Steps, step)
 	}
+	s.Large, s.Steps[r.IntN(len(s.Steps))].Fault = seed%5 == 3, badAreaFault
 	return s
 }
 

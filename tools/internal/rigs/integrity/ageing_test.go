@@ -49,6 +49,7 @@ func TestAgeing(t *testing.T) {
 	t.Parallel()
 	for seed := *ageingFirst; seed < *ageingFirst+max(1, *ageingSeeds); seed++ {
 		s := ageing.Generate(seed)
+		s.Large = false // the loop devices have ageing.DriveBytes
 		if *ageingSeeds == 0 {
 			s.Steps = s.Steps[:3]
 		}

@@ -47,7 +47,16 @@ type ageingCluster struct {
 
 // playAgeing keeps the servers' real files in dir.
 func (w *world) playAgeing(s ageing.Schedule, dir string) {
-	paths, err := ageing.Play(s, ageingCluster{newBays(w, dir, s.Wiring), w})
+	cluster := ageingCluster{newBays(w, dir, s.Wiring), w}
+	if s.Trial != "" {
+		figures, err := ageing.Measure(s, cluster)
+		if err != nil {
+			w.fail(Ages, "%v", err)
+		}
+		w.change(func() { w.result.Figures = figures })
+		return
+	}
+	paths, err := ageing.Play(s, cluster)
 	if err != nil {
 		w.fail(Ages, "%v", err)
 	}

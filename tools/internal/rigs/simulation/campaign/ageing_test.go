@@ -83,6 +83,34 @@ func TestAgeingWithoutFaults(t *testing.T) {
 	}
 }
 
+// TestBadAreasCostLittle measures one server whose drives take 7 seconds for a failed read.
+func TestBadAreasCostLittle(t *testing.T) {
+	integrationtest.Slow(t, "fills three stores")
+	if !seeded.Linked() {
+		t.Skip("the runtime is not seeded")
+	}
+	w := longTest(t)
+	measure := func(trial ageing.Trial) ageing.Figures {
+		s := simulation.GenerateAgeing(1)
+		s.Ageing.Steps, s.Ageing.Trial = nil, trial
+		r := w.play(s)
+		if r.Failure != nil {
+			t.Fatal(report(nil, s, r, false))
+		}
+		return r.Figures
+	}
+	f := measure(ageing.Serving)
+	t.Logf("median GET %v, with bad areas %v; median PUT %v, with bad areas %v", f.GetBefore, f.GetAfter, f.PutBefore, f.PutAfter)
+	if f.GetAfter > 2*f.GetBefore || f.PutAfter > 2*f.PutBefore {
+		t.Error("bad areas on two drives more than double the latency")
+	}
+	replaced, pulled := measure(ageing.Replacing).Healed, measure(ageing.Pulling).Healed
+	t.Logf("a replacement takes %v, and %v if the old drive is pulled", replaced, pulled)
+	if replaced > pulled*3/2 {
+		t.Error("keeping the old drive makes its replacement more than 1.5 times as long")
+	}
+}
+
 // playAgeing shares the seeds among the workers, and closes the channel after the last result.
 func playAgeing(t *testing.T, first, last uint64) <-chan simulation.Result {
 	queue, results := make(chan uint64), make(chan simulation.Result)
