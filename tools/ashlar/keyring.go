@@ -252,7 +252,8 @@ func keyringRemoveCommand() *cobra.Command {
 		Long: `Remove a key from this server's keyring file, if nothing needs it.
 
 It reads the metadata as "ashlar keyring status" does. Unless that shows the key as unused, the
-command is rejected with exit code 3. Backups may still need the key: keep a copy of it.`,
+command is rejected with exit code 3. Backups may still need the key: keep a copy of it.
+The file's only sse-s3 key stays even then, because it seals the settings of alerts.`,
 		Args: exactArgs(1, "the name of a key"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key := keyring.Key{Kind: keyring.KindS3, Name: args[0]}

@@ -121,9 +121,20 @@ func Remove(path string, key keyring.Key, keepCA bool, survey func() (*operate.K
 		if err == nil {
 			since, err = unusedSince(report, text, key)
 		}
+		if err == nil && sealsAlerts(path, key, rest) {
+			err = exit.Errorf(exit.Rejected, "%s stays, because the file's last sse-s3 key seals the settings of alerts: "+
+				"to replace it, run `ashlar keyring add` first", key)
+		}
 		return rest, err
 	})
 	return since, err
+}
+
+// sealsAlerts reports whether the placement members would have no key in the rest of the file.
+func sealsAlerts(path string, key keyring.Key, rest []byte) bool {
+	stored, _ := os.ReadFile(path) // Edit has read it
+	_, next := secrets.InKeyring(rest, "")
+	return key.Kind == keyring.KindS3 && next == nil && !secrets.IsSealed(stored) // a supplied key seals both
 }
 
 // sealsFile reports whether a container has sealed the keyring with one of its own keys.

@@ -2,6 +2,7 @@ package keyfile
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -75,12 +76,16 @@ func removeFirst(t *testing.T, keepCA bool) (before, after *keyring.Ring, err er
 		return ring
 	}
 	before = read()
-	key := before.Keys()[0]
-	_, err = Remove(path, key, keepCA, func() (*operate.KeyringReport, error) {
+	err = removeUnused(path, before.Keys()[0], keepCA)
+	return before, read(), err
+}
+
+func removeUnused(path string, key keyring.Key, keepCA bool) error {
+	_, err := Remove(path, key, keepCA, func() (*operate.KeyringReport, error) {
 		unused := &rewrap.Usage{Kind: key.Kind, Name: key.Name, Digest: key.Digest, UnusedSince: time.Now()}
 		return &operate.KeyringReport{Report: rewrap.Report{Keys: []*rewrap.Usage{unused}}}, nil
 	})
-	return before, read(), err
+	return err
 }
 
 func TestRemoveKeepsTheCA(t *testing.T) {
@@ -115,6 +120,21 @@ func TestTheGatewayReachesARestoredDirectory(t *testing.T) {
 	for _, dir := range []string{top, top + "/keys"} {
 		if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o755 {
 			t.Errorf("%s: %v, %v", dir, info, err)
+		}
+	}
+}
+
+func TestTheKeyOfAlertsStays(t *testing.T) {
+	secret := " " + strings.Repeat("A", 43) + "=\n"
+	for text, stays := range map[string]bool{"sse-s3 a" + secret + "kms b" + secret: true, "kms b" + secret: false} {
+		path := filepath.Join(t.TempDir(), "keyring")
+		ring, err := keyring.Parse([]byte(text))
+		if err = errors.Join(err, Create(path, []byte(text))); err != nil {
+			t.Fatal(err)
+		}
+		err = removeUnused(path, ring.Keys()[0], false)
+		if left, _ := os.ReadFile(path); (string(left) == text) != stays || stays && !strings.Contains(err.Error(), "keyring add") {
+			t.Errorf("%q has become %q: %v", text, left, err)
 		}
 	}
 }
