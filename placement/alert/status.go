@@ -12,6 +12,16 @@ type Status struct {
 	// Problems need a person now, and are not muted.
 	Problems []Problem `json:"problems"`
 	Mutes    []Mute    `json:"mutes"`
+	// Failures are the causes of ALERT_FAILED that belong to no destination.
+	Failures []Failure `json:"failures,omitempty"`
+}
+
+// Failure is a fault in how the settings are stored.
+type Failure struct {
+	Subject string `json:"subject"`
+	Error   string `json:"error"`
+	// Next is the remedy, unless Error has that.
+	Next string `json:"next,omitempty"`
 }
 
 // Destination is a recipient of mail, a webhook or the ping.

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -17,12 +18,14 @@ type Alerts struct {
 type AlertFailure struct {
 	Destination, Member, Why string
 	Since                    time.Time
+	// Next is the remedy, unless that is the one for a destination.
+	Next string
 }
 
 // alerts raises the failed deliveries, and marks the muted codes. It runs after all other checks.
 func (r *raiser) alerts() {
 	for _, f := range r.f.Alerts.Failures {
-		r.add(AlertFailed, f.Destination, "remove the cause, or correct the destination with ashlar alert set; then: ashlar alert test",
+		r.add(AlertFailed, f.Destination, cmp.Or(f.Next, "remove the cause, or correct the destination with ashlar alert set; then: ashlar alert test"),
 			"The %s has failed since %s UTC, from %s: %s.", f.Destination, f.Since.UTC().Format(time.DateTime), f.Member, oneLine(f.Why))
 	}
 	for i, c := range r.out {

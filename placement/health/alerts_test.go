@@ -20,3 +20,13 @@ func TestMutedCodeStaysVisibleAndNeedsNobody(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAlertFailureMayHaveItsOwnRemedy(t *testing.T) {
+	m, f := healthy(t)
+	for next, want := range map[string]string{"": "ashlar alert test", "ashlar keyring recover": "ashlar keyring recover"} {
+		f.Alerts.Failures = []AlertFailure{{Destination: "delivery of alerts", Member: "p1", Why: "no key", Next: next}}
+		if got := Judge(m, f).Next(); !strings.HasSuffix(got, want) {
+			t.Errorf("got the remedy %q, want %q", got, want)
+		}
+	}
+}

@@ -87,8 +87,8 @@ type Alerter struct {
 		sync.Mutex
 		policy policy
 		ledger ledger
-		// lostAt is when the member noticed that the cluster had settings, of which no copy is left.
-		lostAt time.Time
+		// endangered says why no copy of the settings opens, now or after a restart. Its Why is empty otherwise.
+		endangered failure
 		// unerased says why the member's files still have unencrypted secrets. It is zero if nothing has failed.
 		unerased       failure
 		othersUnerased []failure
@@ -111,8 +111,10 @@ func New(cfg Config, quorum Quorum) *Alerter {
 	a := &Alerter{cfg: cfg, quorum: quorum, sealer: newSealer(), mailSessions: make(chan struct{}, mailSessionsMax)}
 	a.mu.ledger, a.mu.retries = newLedger(), map[string]retry{}
 	a.sealer.follow(cfg.Keyring, cfg.Log)
-	a.policyFile.load(filepath.Join(cfg.Dir, "alerts.json"), a.sealer, &a.mu.policy)
-	a.ledgerFile.load(filepath.Join(cfg.Dir, "alerts-sent.json"), a.sealer, &a.mu.ledger)
+	a.policyFile.load(filepath.Join(cfg.Dir, "alerts.json"), a.sealer, a.mu.policy)
+	a.openPolicy()
+	a.ledgerFile.load(filepath.Join(cfg.Dir, "alerts-sent.json"), a.sealer, a.mu.ledger)
+	a.ledgerFile.open(&a.mu.ledger)
 	if !a.mu.ledger.valid() {
 		a.mu.ledger = newLedger()
 	}
@@ -141,7 +143,7 @@ func (a *Alerter) Run(ctx context.Context) {
 func (a *Alerter) round(ctx context.Context, elapsed time.Duration, ping bool) {
 	if a.policy().empty() {
 		if a.quorum.Leads() && a.Seals() { // the secrets of earlier alerts may be left
-			replies, _ := a.quorum.Exchange(ctx, a.ownShare())
+			replies, _ := a.exchange(ctx)
 			a.hearErasures(replies)
 		}
 		a.mu.Lock()
@@ -181,19 +183,29 @@ type share struct {
 	Delivering bool    `json:"delivering"`
 	Ledger     ledger  `json:"ledger"`
 	Unerased   failure `json:"unerased,omitzero"`
-	// Key is what the member derives from its keyring.
-	Key []byte `json:"key,omitempty"`
+	// Key is what the member derives from its keyring. Unless KeyInFile is set, it has that only in memory.
+	Key       []byte `json:"key,omitempty"`
+	KeyInFile bool   `json:"key_in_file,omitempty"`
 }
 
 func (a *Alerter) ownShare() []byte {
-	leads, key := a.quorum.Leads(), a.sealer.offer()
+	leads := a.quorum.Leads()
+	key, inFile := a.sealer.offer()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return encode(share{a.cfg.Name, !a.mu.policy.empty(), leads, a.mu.sender, a.mu.delivering, a.mu.ledger, a.mu.unerased, key})
+	return encode(share{a.cfg.Name, !a.mu.policy.empty(), leads, a.mu.sender, a.mu.delivering, a.mu.ledger, a.mu.unerased, key, inFile})
+}
+
+// exchange also takes in the keys of the other members.
+func (a *Alerter) exchange(ctx context.Context) (replies [][]byte, silent []string) {
+	replies, silent = a.quorum.Exchange(ctx, a.ownShare())
+	a.sealer.hearAll(replies, silent)
+	return replies, silent
 }
 
 // Share takes in another member's share, and returns this member's.
 func (a *Alerter) Share(theirs []byte) []byte {
+	a.sealer.hear(theirs)
 	a.adopt(theirs)
 	a.saveLedger()
 	return a.ownShare()
@@ -201,7 +213,6 @@ func (a *Alerter) Share(theirs []byte) []byte {
 
 // adopt keeps the other member's ledger if that is newer.
 func (a *Alerter) adopt(text []byte) (other share) {
-	a.sealer.hear(text)
 	if json.Unmarshal(text, &other) != nil || !other.Ready || !other.Ledger.valid() {
 		return share{}
 	}
@@ -217,7 +228,7 @@ func (a *Alerter) adopt(text []byte) (other share) {
 
 // elect reports whether this member sends in this round.
 func (a *Alerter) elect(ctx context.Context) (sender bool, silent []string) {
-	replies, silent := a.quorum.Exchange(ctx, a.ownShare())
+	replies, silent := a.exchange(ctx)
 	a.hearErasures(replies)
 	leads, sender := a.quorum.Leads(), true
 	var others []string
@@ -343,17 +354,17 @@ func (a *Alerter) Facts() (facts health.Alerts) {
 			facts.Failures = append(facts.Failures, health.AlertFailure(r.Failure))
 		}
 	}
-	if !a.mu.lostAt.IsZero() {
-		facts.Failures = append(facts.Failures, health.AlertFailure{Destination: "delivery of alerts", Member: a.cfg.Name, Since: a.mu.lostAt,
-			Why: "their settings were lost with the placement members, or with the keyring that seals them"})
-	}
-	for _, f := range append([]failure{a.mu.unerased}, a.mu.othersUnerased...) {
-		if f.Why != "" {
-			facts.Failures = append(facts.Failures, health.AlertFailure(f))
-		}
+	for _, f := range a.storageFailuresLocked() {
+		facts.Failures = append(facts.Failures, health.AlertFailure(f))
 	}
 	facts.Muted = a.mu.ledger.Muted
 	return facts
+}
+
+// storageFailuresLocked returns the failures that belong to no destination.
+func (a *Alerter) storageFailuresLocked() []failure {
+	all := append([]failure{a.mu.endangered, a.mu.unerased}, a.mu.othersUnerased...)
+	return slices.DeleteFunc(all, func(f failure) bool { return f.Why == "" })
 }
 
 // Status returns the destinations, problems and mutes.
@@ -372,8 +383,11 @@ func (a *Alerter) Status(ctx context.Context) alert.Status {
 		r := a.mu.ledger.Reports[d.id]
 		st.Destinations = append(st.Destinations, alert.Destination{Name: d.name, LastMessage: r.Sent, Error: r.Failure.Why})
 	}
+	for _, f := range a.storageFailuresLocked() {
+		st.Failures = append(st.Failures, alert.Failure{Subject: f.Destination, Error: f.Why, Next: f.Next})
+	}
 	for _, p := range s.problems {
-		if !p.quiet && p.Code != health.AlertFailed { // the destinations show that
+		if !p.quiet && p.Code != health.AlertFailed { // the destinations and failures show that
 			st.Problems = append(st.Problems, p.Problem)
 		}
 	}

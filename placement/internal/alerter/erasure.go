@@ -15,7 +15,7 @@ func (a *Alerter) SetErasure(err error) {
 	case err == nil:
 		a.mu.unerased = failure{}
 	case a.mu.unerased.Why == "":
-		a.mu.unerased = failure{"erasure of unencrypted alert secrets on " + a.cfg.Name, a.cfg.Name, err.Error(), time.Now()}
+		a.mu.unerased = failure{Destination: "erasure of unencrypted alert secrets on " + a.cfg.Name, Member: a.cfg.Name, Why: err.Error(), Since: time.Now()}
 	default:
 		a.mu.unerased.Why = err.Error()
 	}

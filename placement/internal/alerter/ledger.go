@@ -53,6 +53,7 @@ type failure struct {
 	Member      string    `json:"member"`
 	Why         string    `json:"why"`
 	Since       time.Time `json:"since"`
+	Next        string    `json:"next,omitempty"`
 }
 
 func (r report) fails() bool { return r.Failure.Why != "" }
@@ -173,7 +174,7 @@ func (l *ledger) record(d destination, member string, n *news, err error) {
 	case err != nil && r.fails():
 		r.Failure.Member, r.Failure.Why = member, err.Error()
 	case err != nil:
-		r.Failure = failure{d.name, member, err.Error(), time.Now()}
+		r.Failure = failure{Destination: d.name, Member: member, Why: err.Error(), Since: time.Now()}
 	case n == nil:
 		r.Failure = failure{}
 	default:

@@ -26,6 +26,13 @@ const keyGrace = 24 * time.Hour
 // borrowTimeout keeps a silent member from using up the time of a command.
 const borrowTimeout = time.Second
 
+// The remedies for settings that cannot be read now, or after the next restarts.
+const (
+	restoreKeyring = "put the keyring beside placement.toml, from a copy or with ashlar keyring recover"
+	lostRemedy     = restoreKeyring + "; if that does not help, name the destinations again with ashlar alert set, or run ashlar alert off"
+	keylessRemedy  = restoreKeyring + "; or repeat any setting with ashlar alert set, which then stores all of them unencrypted"
+)
+
 // policy is what operators have decided. A value is never changed in place.
 type policy struct {
 	Settings alert.Settings `json:"settings,omitempty"`
@@ -78,12 +85,14 @@ func (a *Alerter) change(ctx context.Context, to Writer, edit func(*policy) erro
 	defer a.changing.Unlock()
 	a.sealer.follow(a.cfg.Keyring, a.cfg.Log)
 	stored, revision, err := a.quorum.Load(ctx)
+	if a.policyFile.isLocked() || a.sealer.lacksFile() && (byOperator || secrets.IsSealed(stored)) {
+		a.borrowKey(ctx)
+		a.openPolicy()
+	}
 	if err != nil {
 		return err
 	}
-	if !a.Seals() && (byOperator || secrets.IsSealed(stored)) {
-		a.borrowKey(ctx)
-	}
+	a.sealer.keep(stored)
 	var p policy
 	lost := a.sealer.decode(stored, &p) != nil
 	if lost {
@@ -103,12 +112,20 @@ func (a *Alerter) change(ctx context.Context, to Writer, edit func(*policy) erro
 			return err
 		}
 	}
+	if gone && !p.empty() && edit != nil && len(destinations(p.Settings)) == 0 {
+		return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("this would overwrite settings that are only unreadable now: %s", lostRemedy))
+	}
 	outdated := lost || !a.sealer.isCurrent(stored) && a.quorum.Level() >= topology.Level7
 	if after := encode(p); mayWrite && (!bytes.Equal(before, after) || outdated && !p.empty() && a.quorum.Leads() || gone && edit != nil) {
-		if err := to.Store(ctx, a.forQuorum(after), revision); err != nil {
+		stored = a.forQuorum(after)
+		if err := to.Store(ctx, stored, revision); err != nil {
 			return err
 		}
+		a.sealer.keep(stored)
 		lost, gone = false, false
+	}
+	if !lost {
+		a.policyFile.supersede()
 	}
 	a.adoptPolicy(p, gone)
 	if !lost {
@@ -121,8 +138,18 @@ func (a *Alerter) change(ctx context.Context, to Writer, edit func(*policy) erro
 func (a *Alerter) borrowKey(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, borrowTimeout)
 	defer cancel()
-	replies, _ := a.quorum.Exchange(ctx, a.ownShare())
-	a.sealer.hear(replies...)
+	a.exchange(ctx)
+}
+
+// openPolicy reads the member's copy, unless it has done so, or has a newer policy. Its key may arrive after the start.
+func (a *Alerter) openPolicy() {
+	var p policy
+	if stored := a.policyFile.open(&p); stored != nil {
+		a.sealer.keep(stored)
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.mu.policy = p
+	}
 }
 
 // copySettings is repeated in every round, so a failure is only logged.
@@ -140,11 +167,19 @@ func (a *Alerter) copySettings(ctx context.Context, settings alert.Settings) {
 }
 
 func (a *Alerter) adoptPolicy(p policy, gone bool) {
+	var f failure
+	switch {
+	case gone:
+		f = failure{Destination: "delivery of alerts", Next: lostRemedy,
+			Why: "their settings were lost with the placement members, or with the keyring that seals them"}
+	case len(p.Settings) > 0 && a.sealer.lacksFile() && a.Seals():
+		f = failure{Destination: "sealing of the alert settings", Next: keylessRemedy,
+			Why: "no placement member reads a keyring with an sse-s3 key, so alerts stop once all members have restarted"}
+	}
 	a.mu.Lock()
-	if !gone {
-		a.mu.lostAt = time.Time{}
-	} else if a.mu.lostAt.IsZero() {
-		a.mu.lostAt = time.Now()
+	if f.Why != a.mu.endangered.Why {
+		f.Member, f.Since = a.cfg.Name, time.Now()
+		a.mu.endangered = f
 	}
 	if !bytes.Equal(encode(p.Settings), encode(a.mu.policy.Settings)) {
 		clear(a.mu.retries)
@@ -166,7 +201,7 @@ func (a *Alerter) command(ctx context.Context, to Writer, edit func(*policy) err
 	return a.Status(ctx), nil
 }
 
-// Set changes settings. With replace, it removes all others.
+// Set changes settings. With replace, it removes all others. It seals with no key that a restart would lose.
 func (a *Alerter) Set(ctx context.Context, to Writer, changes alert.Settings, replace bool) (alert.Status, error) {
 	return a.command(ctx, to, func(p *policy) (err error) {
 		if replace {
@@ -175,6 +210,7 @@ func (a *Alerter) Set(ctx context.Context, to Writer, changes alert.Settings, re
 		if p.Settings, err = p.Settings.With(changes); err != nil {
 			return invalid("%w", err)
 		}
+		a.sealer.release()
 		return nil
 	})
 }
@@ -187,15 +223,41 @@ type file struct {
 	written []byte
 	// stored is written as the file has it. It is nil if there is no file that opens.
 	stored []byte
+	// locked is what the file had at the start, until that opens or is outdated.
+	locked []byte
 	failed bool
 }
 
-// load leaves into as it is if the file is missing or damaged: the quorum and the other members have the same.
-func (f *file) load(path string, s *sealer, into any) {
-	if stored, err := os.ReadFile(path); err == nil && s.decode(stored, into) == nil {
-		f.stored = stored
+// load does not open the file. Until open does, it counts as having the value empty.
+func (f *file) load(path string, s *sealer, empty any) {
+	f.path, f.sealer, f.written = path, s, encode(empty)
+	f.locked, _ = os.ReadFile(path) // the quorum and the other members have the same
+}
+
+// open returns the file's bytes, but only once, and not if they are damaged or their key is missing.
+func (f *file) open(into any) (stored []byte) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.sealer.decode(f.locked, into) != nil {
+		return nil
 	}
-	f.path, f.sealer, f.written = path, s, encode(into)
+	f.stored, f.written, f.locked = f.locked, encode(into), nil
+	return f.stored
+}
+
+func (f *file) isLocked() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return secrets.IsSealed(f.locked)
+}
+
+// supersede lets the next save replace a file that has not opened.
+func (f *file) supersede() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.locked != nil {
+		f.written, f.locked = nil, nil
+	}
 }
 
 // save calls content with the file locked, so that an older one cannot replace a newer one.
@@ -206,6 +268,7 @@ func (f *file) save(log *slog.Logger, content func() []byte) {
 	if bytes.Equal(text, f.written) && (f.stored == nil || f.sealer.isCurrent(f.stored)) {
 		return
 	}
+	f.locked = nil
 	stored := f.sealer.seal(text)
 	err := ashlar.WriteFile(f.path, stored, 0o600)
 	if err == nil {

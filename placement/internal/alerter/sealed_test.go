@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -46,8 +47,23 @@ func (m *member) putKeyring(names ...string) {
 	m.locked(func() { m.keyring = text })
 }
 
+func (c *cluster) putKeyrings(names ...string) {
+	for _, m := range c.members {
+		m.putKeyring(names...)
+	}
+}
+
+const keyless = "sealing of the alert settings"
+
+func (m *member) failures() (subjects []string) {
+	for _, f := range m.alerter.Facts().Failures {
+		subjects = append(subjects, f.Destination)
+	}
+	return subjects
+}
+
 // wantSealed passes time, and checks that all members have an ntfy URL that nothing stored shows.
-func (c *cluster) wantSealed(when, url string) {
+func (c *cluster) wantSealed(when, url string, failures ...string) {
 	c.t.Helper()
 	c.expect(minute)
 	var stored [][]byte
@@ -56,7 +72,7 @@ func (c *cluster) wantSealed(when, url string) {
 	for _, m := range c.members {
 		own, _ := os.ReadFile(m.dir + "/alerts.json") // a missing one is not sealed
 		stored = append(stored, own)
-		if got := m.alerter.policy().Settings[alert.Ntfy]; got != url || len(m.alerter.Facts().Failures) > 0 {
+		if got := m.alerter.policy().Settings[alert.Ntfy]; got != url || !slices.Equal(m.failures(), failures) {
 			c.t.Fatalf("%s, %s has %q and reports %v", when, m.name(), got, m.alerter.Facts().Failures)
 		}
 	}
@@ -85,11 +101,7 @@ func (c *cluster) restartAll(meanwhile func()) {
 
 func TestTheKeyringSealsTheSettings(t *testing.T) {
 	play(t, 3, func(c *cluster) {
-		putKeyrings := func(names ...string) {
-			for _, m := range c.members {
-				m.putKeyring(names...)
-			}
-		}
+		putKeyrings := c.putKeyrings
 		c.restartAll(func() {
 			c.level = topology.Level6
 			putKeyrings("first")
@@ -109,7 +121,7 @@ func TestTheKeyringSealsTheSettings(t *testing.T) {
 		putKeyrings("third")
 		c.wantSealed("after a rotation within one round", "http://a/token")
 		putKeyrings()
-		c.wantSealed("while the files are missing", "http://a/token")
+		c.wantSealed("while the files are missing", "http://a/token", keyless)
 
 		c.restartAll(func() {
 			c.stored = nil
@@ -144,6 +156,94 @@ func TestAMemberWithoutAKeyringBorrowsAKey(t *testing.T) {
 		c.restartAll(func() {})
 		c.wantSealed("after a restart", "http://a/token")
 	})
+}
+
+func TestTheLossOfTheLastKeyringIsToldWhileAlertsWork(t *testing.T) {
+	play(t, 3, func(c *cluster) {
+		holder := c.members[2]
+		holder.putKeyring("first")
+		c.wantSealed("with one file", "http://a/topic")
+		holder.stop()
+		c.expect(minute)
+		if got := c.members[0].failures(); got != nil {
+			t.Errorf("while the member with the file is offline: %q", got)
+		}
+		c.members[0].stop()
+		c.members[0].start()
+		c.set(alert.Settings{alert.Ntfy: "http://a/token"}) // a silent member is no reason to stop sealing
+		c.locked(func() {
+			if !secrets.IsSealed(c.stored) {
+				t.Errorf("the leader has stored %s", c.stored)
+			}
+		})
+		holder.start()
+		c.wantSealed("after its return", "http://a/token")
+
+		holder.putKeyring()
+		c.expect(time.Hour, "NEW ALERT_FAILED "+keyless)
+		if got := c.first().Status(c.t.Context()).Failures; len(got) != 1 || !strings.Contains(got[0].Next, "alert set") {
+			t.Errorf("the status has %v", got)
+		}
+		c.set(alert.Settings{alert.Ntfy: "http://a/token"})
+		c.expect(time.Hour, "RESOLVED ALERT_FAILED")
+		c.restartAll(func() { c.leader = -1 })
+		c.expect(10*minute, "NEW QUORUM_LOST")
+		c.lead(0)
+		c.expect(10*minute, "RESOLVED QUORUM_LOST")
+		holder.putKeyring("second")
+		c.wantSealed("with a new keyring", "http://a/token")
+	})
+}
+
+func TestOnlyANewDestinationReplacesSettingsWhoseKeyIsMissing(t *testing.T) {
+	play(t, 1, func(c *cluster) {
+		c.putKeyrings("first")
+		c.wantSealed("at first", "http://a/topic")
+		c.restartAll(func() { c.putKeyrings() })
+		c.raise(code(health.BackupOld, ""))
+		a := c.first()
+		_, errMute := a.Mute(c.t.Context(), a.quorum, alert.Problem{Code: health.BackupOld}, 0)
+		_, errSet := a.Set(c.t.Context(), a.quorum, alert.Settings{alert.Delay: "5m"}, false)
+		for _, err := range []error{errMute, errSet} {
+			if err == nil || !strings.Contains(err.Error(), "keyring recover") {
+				t.Errorf("want a rejection with the remedy, got %v", err)
+			}
+		}
+		if got := a.Status(c.t.Context()).Failures; len(got) != 1 || !strings.Contains(got[0].Next, "keyring recover") {
+			t.Errorf("the status has %v", got)
+		}
+		c.raise()
+		c.putKeyrings("first")
+		c.wantSealed("with the keyring", "http://a/topic")
+
+		c.restartAll(func() { c.putKeyrings() })
+		c.set(alert.Settings{alert.Ntfy: "http://a/token"})
+		c.raise(failed)
+		c.expect(3*minute, "NEW DISK_FAILED")
+	})
+}
+
+func TestAMemberOpensItsCopyWhenTheKeyArrives(t *testing.T) {
+	for name, holder := range map[string]int{"in its file": 0, "from another member": 1} {
+		t.Run(name, func(t *testing.T) {
+			play(t, 3, func(c *cluster) {
+				c.putKeyrings("first")
+				c.wantSealed("at first", "http://a/topic")
+				c.restartAll(func() {
+					c.leader = -1
+					c.putKeyrings()
+					c.members[1].loseFiles()
+					c.members[2].loseFiles()
+				})
+				c.expect(minute)
+				c.members[holder].putKeyring("first")
+				c.expect(10*minute, "NEW QUORUM_LOST")
+				if own, err := os.ReadFile(c.members[0].dir + "/alerts.json"); !secrets.IsSealed(own) {
+					t.Errorf("the member's file has %s, %v", own, err)
+				}
+			})
+		})
+	}
 }
 
 func TestASuppliedKeySealsTheSettings(t *testing.T) {

@@ -22,10 +22,14 @@ const keyringName = "the keyring"
 // sealer is safe for concurrent use.
 type sealer struct {
 	mu sync.Mutex
-	// own follows from the keyring's current key. It stays while the file is missing.
+	// own follows from the current key of the keyring's file, while there is one.
 	own *secrets.Key
 	// borrowed are the own keys of the other members, by their names.
 	borrowed map[string]secrets.Key
+	// kept has sealed the stored settings. It stays in use while no file yields a key, but no restart brings it back.
+	kept *secrets.Key
+	// allHeard is set if every member has responded to the last exchange.
+	allHeard bool
 	// known are all keys since the start, by id, so that a removed key opens what is not sealed again yet.
 	known      map[string]secrets.Key
 	unreadable bool
@@ -58,35 +62,86 @@ func (s *sealer) follow(read func() ([]byte, error), log *slog.Logger) {
 		k = forAlerts(k)
 		s.known[k.ID()] = k
 	}
+	s.own = nil
 	if current != nil {
 		s.own = new(forAlerts(*current))
 	}
 }
 
-// offer returns share.Key.
-func (s *sealer) offer() []byte {
+// offer returns share.Key and share.KeyInFile.
+func (s *sealer) offer() (key []byte, inFile bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.own == nil {
-		return nil
+	if k := cmp.Or(s.own, s.kept); k != nil {
+		key = k.Secret
 	}
-	return s.own.Secret
+	return key, s.own != nil
 }
 
-// hear takes the keys from the shares of other members.
-func (s *sealer) hear(shares ...[]byte) {
+// hear takes the key from the share of another member.
+func (s *sealer) hear(text []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, text := range shares {
-		var other share
-		if json.Unmarshal(text, &other) == nil && len(other.Key) > 0 {
-			k := secrets.Key{From: keyringName, Secret: other.Key}
-			s.borrowed[other.Member], s.known[k.ID()] = k, k
+	s.hearLocked(text)
+}
+
+// hearAll takes the result of an exchange. It forgets members that have left the quorum, but not silent ones.
+func (s *sealer) hearAll(replies [][]byte, silent []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.borrowed, func(member string, _ secrets.Key) bool { return !slices.Contains(silent, member) })
+	for _, text := range replies {
+		s.hearLocked(text)
+	}
+	s.allHeard = len(silent) == 0
+}
+
+func (s *sealer) hearLocked(text []byte) {
+	var other share
+	if json.Unmarshal(text, &other) != nil {
+		return
+	}
+	k := secrets.Key{From: keyringName, Secret: other.Key}
+	if len(k.Secret) > 0 {
+		s.known[k.ID()] = k
+	}
+	delete(s.borrowed, other.Member)
+	if len(k.Secret) > 0 && other.KeyInFile {
+		s.borrowed[other.Member] = k
+	}
+}
+
+// keep follows the stored settings, so that all members stop sealing once those are stored unencrypted.
+func (s *sealer) keep(stored []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(stored) > 0 && !secrets.IsSealed(stored) {
+		s.kept = nil
+	}
+	for _, k := range s.known {
+		if k.Seals(stored) {
+			s.kept = &k
 		}
 	}
 }
 
-// current is nil if no member has a keyring.
+// lacksFile reports whether neither this member nor, as far as it knows, another has a key that outlasts a restart.
+func (s *sealer) lacksFile() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return secrets.Supplied() == nil && s.own == nil && len(s.borrowed) == 0
+}
+
+// release gives up the kept key, unless a silent member may have the file.
+func (s *sealer) release() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.allHeard {
+		s.kept = nil
+	}
+}
+
+// current is nil if no member has a keyring, and the settings are not sealed.
 func (s *sealer) current() *secrets.Key {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,7 +149,7 @@ func (s *sealer) current() *secrets.Key {
 	if k == nil && len(s.borrowed) > 0 {
 		return new(s.borrowed[slices.Min(slices.Collect(maps.Keys(s.borrowed)))])
 	}
-	return k
+	return cmp.Or(k, s.kept)
 }
 
 func (s *sealer) seal(text []byte) []byte {

@@ -43,6 +43,12 @@ func Print(w io.Writer, st alert.Status) error {
 			t.Line("Destination\t%s, last alert at %s", d.Name, clock(d.LastMessage))
 		}
 	}
+	for _, f := range st.Failures {
+		t.Line("Failure\t%s: %s", f.Subject, f.Error)
+		if f.Next != "" {
+			t.Line("Next\t%s", f.Next)
+		}
+	}
 	for _, key := range slices.Sorted(maps.Keys(st.Settings)) {
 		if key != alert.MailTo {
 			t.Line("Setting\t%s = %s", key, st.Settings[key])
