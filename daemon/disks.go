@@ -486,10 +486,17 @@ func (d *disks) close() {
 	wg.Wait()
 }
 
-// abandon begins to close the disks although their watchers may still run, and waits for none. It is for a
-// process that is about to end: the kernel can keep such a process, and its locks, until a hung disk responds.
-func (d *disks) abandon() {
+// abandon closes the disks although their watchers may still run. It is for a process that is about to end, and
+// leaves alone the disks that are known to hang. It reports whether there are any.
+func (d *disks) abandon() (anyHangs bool) {
+	var wg sync.WaitGroup
 	for _, s := range d.all() {
-		go d.retire(s, "the host has stopped")
+		if s.hangs() {
+			anyHangs = true
+			continue
+		}
+		wg.Go(func() { d.retire(s, "the host has stopped") })
 	}
+	wg.Wait()
+	return anyHangs
 }

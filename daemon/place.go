@@ -28,7 +28,7 @@ func (d *disks) patterns() []string {
 func (d *disks) startSlots(ctx context.Context) (slots []*slot) {
 	paths, named, _ := diskmgr.PlacesInTime(d.patterns())
 	chosen, labelled := map[string][]diskmgr.Sighting{}, map[string]bool{}
-	for _, all := range d.locate(ctx, paths) {
+	for _, all := range d.locateAtStart(ctx, paths) {
 		chosen[d.choosePath(all, named)] = all
 		for _, s := range all {
 			labelled[s.Path] = true

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"ashlar"
@@ -23,8 +24,10 @@ const (
 	// ends, because it would remain the leader of shards that it cannot write.
 	handOverAfter, handOverHosts = 3 * time.Second, 3
 	// A stop that lasts for abandonAfter has written the journal and handed over the shards, and waits for a disk.
-	// The others then get closeWait. Both together are less than systemd's limit.
+	// The others then get closeWait.
 	abandonAfter, closeWait = stopTimeout + 2*time.Second, 5 * time.Second
+	// hangingWait is how long a stop continues after that handover if a disk is known to hang.
+	hangingWait = 2 * time.Second
 )
 
 // errDiscarded ends a host that is to start again.
@@ -36,6 +39,8 @@ var errDiscarded = errors.New("a recovery replaces the damaged metadata store")
 func Main(ctx context.Context, cfg Config, opt Options) error {
 	opt.Log = cmp.Or(opt.Log, slog.New(slog.DiscardHandler))
 	opt.Status = notify.Status(opt.Log)
+	service := &manager{log: opt.Log}
+	defer service.follow(ctx)()
 	for {
 		h, err := newHost(cfg, opt)
 		if err != nil {
@@ -44,7 +49,7 @@ func Main(ctx context.Context, cfg Config, opt Options) error {
 		if err := lateaddr.Await(ctx, h.log, opt.Status, lateaddr.TCP, cfg.Listen, cfg.ListenRPC); err != nil {
 			return err
 		}
-		if err := h.supervise(ctx, opt); err != errDiscarded {
+		if err := h.supervise(ctx, opt, service); err != errDiscarded {
 			return err
 		}
 	}
@@ -68,7 +73,8 @@ func (h *Host) serve(ctx context.Context, opt Options, started chan<- struct{}, 
 
 // supervise runs serve, and keeps systemd informed. A host that waits for space counts as started
 // and alive: the gateway's unit is ordered after this one, and a restart would not help.
-func (h *Host) supervise(ctx context.Context, opt Options) error {
+func (h *Host) supervise(ctx context.Context, opt Options, service *manager) error {
+	service.host.Store(h)
 	started, ended := make(chan struct{}), make(chan error, 1)
 	starting := started // nil afterwards
 	writeFailed := make(chan error)
@@ -76,9 +82,8 @@ func (h *Host) supervise(ctx context.Context, opt Options) error {
 	stopping, failed := context.WithCancelCause(ctx)
 	defer failed(nil)
 	go func() { ended <- h.serve(ctx, opt, started, failed) }()
-	alive := func() bool { return h.serving.Load() == nil || h.beating() || h.waitsForSpace() }
 	overdue := make(chan struct{})
-	defer context.AfterFunc(stopping, func() { time.AfterFunc(abandonAfter, func() { close(overdue) }) })()
+	defer context.AfterFunc(stopping, func() { h.awaitOverdue(); close(overdue) })()
 	var running, shown string
 	for {
 		select {
@@ -103,16 +108,26 @@ func (h *Host) supervise(ctx context.Context, opt Options) error {
 			}
 			status = "waiting for free space on the volume of " + h.cfg.Dir
 		}
-		switch {
-		case status == "" || status == shown:
-			continue
-		case shown == "": // once
-			defer notify.Service(h.log, status, alive)()
-		default:
-			opt.Status(status)
+		if status != "" && status != shown {
+			service.show(status)
+			shown = status
 		}
-		shown = status
 	}
+}
+
+// awaitOverdue returns when a stop that has just begun has had enough time.
+func (h *Host) awaitOverdue() {
+	limit, cancel := context.WithTimeout(context.Background(), abandonAfter)
+	defer cancel()
+	select {
+	case <-h.handedOver:
+		if slices.ContainsFunc(h.disks.all(), (*slot).hangs) {
+			_ = ashlar.Sleep(limit, hangingWait)
+			return
+		}
+	case <-limit.Done():
+	}
+	<-limit.Done()
 }
 
 // mayKeepWaiting returns why a host whose stores wait for space must end, or nil.
@@ -129,10 +144,11 @@ func (h *Host) mayKeepWaiting(started bool) error {
 
 // abandon ends a stop that is overdue. Unless ctx has ended, the host has stopped by itself for a cause.
 func (h *Host) abandon(ctx context.Context, ended <-chan error, cause error) error {
-	go func() { // a start may still be running, and end during closeWait
+	closed := make(chan struct{}) // once the disks that respond are, if another hangs
+	go func() {                   // a start may still be running, and end during closeWait
 		<-h.startEnded
-		if h.disks != nil {
-			h.disks.abandon()
+		if h.disks != nil && h.disks.abandon() {
+			close(closed)
 		}
 	}()
 	select {
@@ -140,6 +156,8 @@ func (h *Host) abandon(ctx context.Context, ended <-chan error, cause error) err
 		if err != errDiscarded { // the disks may still be closing, so no other host may start in this process
 			return err
 		}
+	case <-closed:
+		h.log.Warn("the daemon ends although its stop is not complete, because a disk hangs")
 	case <-time.After(closeWait):
 		h.log.Warn("the daemon ends although its stop is not complete, probably because a disk or a damaged metadata store does not respond")
 	}

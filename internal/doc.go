@@ -8,6 +8,7 @@
 //   - subprocess runs a server as a child process, and freeport chooses its ports.
 //   - lateaddr waits for addresses that the machine does not have yet.
 //   - timedpath looks up paths on file systems that may hang.
+//   - fdrelease closes the descriptors of a dead process that a hanging drive keeps in the kernel.
 //   - accesskey finds the access key that the caller of a command has named.
 //   - webproxy decides which HTTP requests go through a proxy.
 //   - pebblecompact schedules the compactions of Pebble stores, and pebbledir holds their directories.

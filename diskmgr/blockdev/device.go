@@ -50,6 +50,10 @@ type Device struct {
 	// that all is well.
 	flushing sync.Mutex
 
+	// changes counts the writes, flushes, discards and series in flight. Each is counted before it checks closing.
+	changes atomic.Int64
+	closing atomic.Bool
+
 	closeOnce sync.Once
 	closeErr  error
 }
@@ -253,6 +257,8 @@ func (d *Device) ReadAt(p []byte, off int64) (int, error) {
 // WriteAt implements IO.
 func (d *Device) WriteAt(p []byte, off int64) (int, error) {
 	const op = "blockdev: write"
+	d.changes.Add(1)
+	defer d.changes.Add(-1)
 	if err := d.writable(op); err != nil {
 		return 0, err
 	}
@@ -269,6 +275,8 @@ func (d *Device) WriteAt(p []byte, off int64) (int, error) {
 // Flush implements IO.
 func (d *Device) Flush() error {
 	const op = "blockdev: flush"
+	d.changes.Add(1)
+	defer d.changes.Add(-1)
 	if err := d.writable(op); err != nil {
 		return err
 	}
@@ -298,6 +306,8 @@ func (d *Device) Unfence() { d.fenced.Store(nil) }
 // Discard implements IO.
 func (d *Device) Discard(off, length int64) error {
 	const op = "blockdev: discard"
+	d.changes.Add(1)
+	defer d.changes.Add(-1)
 	if err := d.writable(op); err != nil {
 		return err
 	}
@@ -364,6 +374,7 @@ func (d *Device) RereadPartitions() error {
 // keeps it, the device stays held, and Close gives up waiting after closeWait. Closing again returns the first result.
 func (d *Device) Close() error {
 	d.closeOnce.Do(func() {
+		d.closing.Store(true)
 		d.io.close()
 		d.starting.close()
 		closed := make(chan error, 1)
@@ -383,9 +394,10 @@ func (d *Device) Close() error {
 
 // letGo closes the file. The lock of a regular file is dropped by itself: a
 // child that is being forked has a copy of the descriptor until its exec, and
-// the lock would live as long as that.
+// the lock would live as long as that. While a write hangs, the lock stays until the
+// kernel has ended it, or that write could land among those of the next holder.
 func (d *Device) letGo() error {
-	if d.serve.regular && !d.serve.readOnly {
+	if d.serve.regular && !d.serve.readOnly && d.changes.Load() == 0 {
 		if err := control(d.file, func(fd int) error { return unix.Flock(fd, unix.LOCK_UN) }); err != nil {
 			return errors.Join(err, d.file.Close())
 		}
@@ -396,6 +408,9 @@ func (d *Device) letGo() error {
 func (d *Device) writable(op string) error {
 	if d.serve.readOnly {
 		return ashlar.E(op, d.path, ashlar.Denied, errors.New("opened read-only"))
+	}
+	if d.closing.Load() {
+		return ashlar.E(op, d.path, ashlar.Unavailable, os.ErrClosed)
 	}
 	if first := d.fenced.Load(); first != nil {
 		return ashlar.E(op, d.path, ashlar.Unavailable, fmt.Errorf("fenced: %w", *first))

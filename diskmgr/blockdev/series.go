@@ -78,6 +78,7 @@ func (d *Device) Writes() (start func(p []byte, off int64), wait func() error) {
 	if s == nil {
 		return nil, nil
 	}
+	d.changes.Add(1)
 	return s.start, s.wait
 }
 
@@ -234,6 +235,7 @@ func (s *series) wait() error {
 			_, err = s.device.WriteAt(w.p, w.off)
 		}
 	}
+	s.device.changes.Add(-1)
 	s.giveBack()
 	return err
 }

@@ -360,8 +360,12 @@ func (r *raiser) hosts() {
 	lines := 0
 	for _, h := range r.m.Hosts {
 		if !up[h.Zone] && first[h.Zone].ID == h.ID {
-			r.add(ZoneDown, h.Zone, "check power and network of the zone", "Zone %s: none of its %s responds; the last %s.",
-				h.Zone, plural(r.hostsIn(h.Zone), "host"), r.lastOf(h.Zone))
+			next, starting := "check power and network of the zone", r.startingIn(h.Zone)
+			if starting != "" {
+				next = "systemctl status ashlar-daemon on " + starting
+			}
+			r.add(ZoneDown, h.Zone, next, "Zone %s: none of its %s responds; the last %s.%s",
+				h.Zone, plural(r.hostsIn(h.Zone), "host"), r.lastOf(h.Zone), r.st.Starting(starting))
 			if !slices.ContainsFunc(r.m.Hosts, func(o topology.Host) bool { return o.Zone == h.Zone && !r.seats.replaced(r.m, o) }) {
 				r.note()
 				r.out[len(r.out)-1].Next += "; if its hosts do not come back, see `ashlar host remove --help`"
@@ -378,15 +382,15 @@ func (r *raiser) hosts() {
 			if replaced && r.safe() {
 				next = removeHost + h.Name + ", if it does not come back"
 			}
-			r.add(HostOut, h.Name, next, "%s (%s) has been marked out since %s. Its %s; %s.",
-				h.Name, place(h), clock(h), r.replicasOn(h.ID), r.piecesOn(h.ID))
+			r.add(HostOut, h.Name, next, "%s (%s) has been marked out since %s. Its %s; %s.%s",
+				h.Name, place(h), clock(h), r.replicasOn(h.ID), r.piecesOn(h.ID), r.st.Starting(h.Name))
 			if replaced {
 				r.note()
 			}
 			continue
 		}
 		r.add(HostDown, h.Name, "systemctl status ashlar-daemon on "+h.Name,
-			"%s (%s) has been down since %s.", h.Name, place(h), clock(h))
+			"%s (%s) has been down since %s.%s", h.Name, place(h), clock(h), r.st.Starting(h.Name))
 	}
 	r.more(HostDown, lines, "host")
 }

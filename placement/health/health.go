@@ -101,6 +101,8 @@ type Status struct {
 	// HostsComparing have a disk whose journal has not been compared with the shards since it came into
 	// service. It is unknown whether the shards lack changes that the disk has.
 	HostsComparing []string `json:"hosts_comparing,omitempty"`
+	// HostsStarting are not up, although their daemon is connected to the placement quorum.
+	HostsStarting []string `json:"hosts_starting,omitempty"`
 	// ShardsUnconfirmed have a majority, but no leader has reported that it serves: during an
 	// election, and while a shard is compared with its journal.
 	ShardsUnconfirmed int `json:"shards_unconfirmed,omitempty"`

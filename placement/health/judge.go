@@ -31,6 +31,7 @@ func (walked *WalkedMap) status(f Facts, linesMax int) Status {
 		st.Placement.Voting += one(member.Voting && !member.tooOld(m))
 	}
 	countTree(m, f, t, &st)
+	st.HostsStarting = startingHosts(m, f)
 	st.Scrub, st.Journal = scrub(m, f), journals(f.Journals)
 	var shared sharing
 	if !st.Formed {

@@ -14,7 +14,7 @@ import (
 
 const (
 	restartPause = time.Second      // like RestartSec= of a unit
-	stopTimeout  = 30 * time.Second // as TimeoutStopSec= of our units, but for gateways
+	stopTimeout  = 30 * time.Second // as long as systemd allows our services, but for gateways
 )
 
 // supervisor keeps child processes running, as systemd would: one that dies

@@ -163,6 +163,7 @@ func (s *survey) addHosts() {
 		c := health.Code{Code: health.HostDown, Subject: h.Name}
 		if _, found := listed[s.keyOf(c)]; s.offline[h.Name] && !found {
 			c.Summary, c.Next = fmt.Sprintf("%s (zone %s) is offline.", h.Name, h.Zone), s.worded("systemctl status ashlar-daemon on "+h.Name)
+			c.Summary += s.Status.Starting(h.Name)
 			s.add(c)
 		}
 	}
