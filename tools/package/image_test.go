@@ -224,6 +224,14 @@ func onVolume(t *testing.T, s store) {
 	c = s.run(t).healthy()
 	c.stop()
 	contains(t, c.log(), "is restored from the disks")
+
+	check(t, os.RemoveAll(s.volume+"/state/placement")) // the end of an archive
+	if said, code := runRecover(t, s); code != 0 {
+		t.Fatal(said)
+	}
+	c = s.run(t).healthy()
+	get(t, c.s3("OTHER", "another-secret"))
+	c.stop()
 }
 
 func onDevices(t *testing.T, s store) {

@@ -47,6 +47,8 @@ type Container struct {
 	// Command runs an ashlar command in this process.
 	Command func(ctx context.Context, args ...string) error
 	Out     io.Writer
+
+	recovering bool // see container.recovers
 }
 
 func (o *Container) getenv(name string) string {
@@ -83,6 +85,9 @@ type container struct {
 	env       environment
 	gateway   s3gw.Config
 	fileBytes int64 // of the disk file that the first start has created
+
+	// recovers is set for `ashlar recover`, which treats a damaged record as a missing one.
+	recovers bool
 
 	// home has the folders of the volume. It differs from volumeDir, and there are drives, only
 	// for the paths of MinIO's command. Each drive is a directory that is a disk.
@@ -121,7 +126,7 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 	ctx, fail := context.WithCancelCause(parent)
 	defer fail(nil)
 	services := &supervisor{fail: fail}
-	c := &container{command: o.Command, home: volumeDir, Installer: setup.Installer{Out: o.Out, Machine: &setup.Machine{
+	c := &container{command: o.Command, recovers: o.recovering, home: volumeDir, Installer: setup.Installer{Out: o.Out, Machine: &setup.Machine{
 		ConfigDir: volumeConfigDir, StateDir: volumeStateDir, Ports: setup.UsualPorts, Start: services.start,
 		PreparedDirectories: true,
 		Give:                func(string, string, string, fs.FileMode) error { return nil }, // one user owns everything
@@ -197,7 +202,11 @@ func (c *container) openRecord() (err error) {
 	if err := secrets.Use(c.env.supplied); err != nil {
 		return err
 	}
-	if c.Record, err = c.ReadRecord(); err != nil {
+	switch c.Record, err = c.ReadRecord(); {
+	case isCutOff(err) && c.recovers:
+	case isCutOff(err) && c.env.cluster == nil:
+		return denied("%w. Restore it, or %s", err, seeRecover)
+	case err != nil:
 		return missingKey(err, c.ConfigPath(setup.RecordFile), c.env.supplied)
 	}
 	if c.Record != nil && c.Record.Container == nil {

@@ -33,6 +33,7 @@ type RecoverSteps struct {
 
 // Recover gives a volume the configuration and the placement member that steps.Rebuild needs.
 func (o *Container) Recover(ctx context.Context, steps RecoverSteps) error {
+	o.recovering = true
 	err := o.with(ctx, func(ctx context.Context, c *container) error { return c.recover(ctx, steps, false) })
 	if !errors.Is(err, serviceStopped(setup.PlacementService.Name)) || !ashlar.Is(err, ashlar.Corrupt) {
 		return err
@@ -42,29 +43,51 @@ func (o *Container) Recover(ctx context.Context, steps RecoverSteps) error {
 }
 
 func (c *container) recover(ctx context.Context, steps RecoverSteps, memberDamaged bool) error {
-	if err := steps.CheckFiles(); err != nil {
+	if previewed, err := c.prepareRecovery(ctx, steps, memberDamaged); err != nil || previewed {
 		return err
 	}
+	if err := c.StartMember(ctx); err != nil {
+		return err
+	}
+	if _, err := c.ClusterMap(ctx); err != nil {
+		return err
+	}
+	if err := steps.Rebuild(ctx, func() error { return c.Start(ctx, setup.DaemonService.Name) }); err != nil || steps.Preview != nil {
+		return err
+	}
+	if err := c.RememberCluster(ctx); err != nil {
+		return err
+	}
+	c.Record.Container.Recovering, c.Record.Done = false, true
+	return c.SaveRecord()
+}
+
+// prepareRecovery writes the files that the services need, unless it ends a dry run with its preview.
+func (c *container) prepareRecovery(ctx context.Context, steps RecoverSteps, memberDamaged bool) (previewed bool, err error) {
+	// CheckFiles reads the configuration. A damaged one is set aside together with the state.
+	if err := steps.CheckFiles(); err != nil && (c.env.cluster != nil || c.damagedConfig() == "") {
+		return false, err
+	}
 	if c.env.cluster != nil {
-		return errInCluster
+		return false, errInCluster
 	}
 	ring, err := readKeyringFlag(steps.KeyringFile)
 	if err != nil {
-		return err
+		return false, err
 	}
 	prepare, err := c.diagnose(ctx, steps.Problem, memberDamaged)
 	if err != nil {
-		return err
+		return false, err
 	}
 	byRoot := false
 	if ring == nil && (c.Record == nil || c.Record.Container.Recovering) {
 		if ring, byRoot, err = c.keyringOfDisks(ctx); err != nil {
-			return err
+			return false, err
 		}
 	}
 	dryRun := steps.Preview != nil
-	if dryRun && (prepare != nil || !c.hasMember()) {
-		return steps.Preview(ctx, c.diskPatterns(), ring)
+	if dryRun && (prepare != nil || !c.hasMember() || !c.hasCertificates()) {
+		return true, steps.Preview(ctx, c.diskPatterns(), ring)
 	}
 	if steps.KeyringFile != "" { // this needs the record
 		prepare = append(prepare, func(context.Context) error { return c.checkNoNewerCopy(ring) })
@@ -74,22 +97,9 @@ func (c *container) recover(ctx context.Context, steps RecoverSteps, memberDamag
 	}
 	if !dryRun {
 		adopt := func(context.Context) error { return c.adoptKeyring(ring) }
-		prepare = append(prepare, c.WriteFiles, adopt, c.configure)
+		prepare = append(prepare, c.WriteFiles, adopt, c.replaceLostCertificates, c.configure)
 	}
-	if err := setup.InTurn(ctx, append(prepare, c.StartMember)...); err != nil {
-		return err
-	}
-	if _, err := c.ClusterMap(ctx); err != nil {
-		return err
-	}
-	if err := steps.Rebuild(ctx, func() error { return c.Start(ctx, setup.DaemonService.Name) }); err != nil || dryRun {
-		return err
-	}
-	if err := c.RememberCluster(ctx); err != nil {
-		return err
-	}
-	c.Record.Container.Recovering, c.Record.Done = false, true
-	return c.SaveRecord()
+	return false, setup.InTurn(ctx, prepare...)
 }
 
 // readKeyringFlag returns nil without a path.
@@ -117,8 +127,10 @@ func (c *container) diagnose(ctx context.Context, problem func(string), memberDa
 	if restoring != nil && !restoring.Declined {
 		return nil, errRestoring
 	}
-	if err := c.CheckState("move the folders config and state out of the volume, and run `ashlar recover`"); err != nil {
-		return nil, err
+	if path := c.lostPart(); path != "" {
+		problem(path + " is missing or damaged.")
+		c.Record = nil
+		return append(steps, c.agreeToRecover), nil
 	}
 	found, err := c.Devices(ctx, c.Record.Plan.ID)
 	if err == nil {
@@ -150,9 +162,6 @@ func (c *container) setMemberAside(context.Context) error {
 
 // agreeToRecover claims nothing. The erasure codes come from the disks later.
 func (c *container) agreeToRecover(ctx context.Context) error {
-	if err := c.CheckUnused(); err != nil {
-		return denied("%s and %s must be empty: move their content away", c.ConfigDir, c.StateDir)
-	}
 	found, err := c.Devices(ctx, ashlar.ClusterID{})
 	if err != nil {
 		return err
@@ -166,6 +175,9 @@ func (c *container) agreeToRecover(ctx context.Context) error {
 	}
 	if !slices.ContainsFunc(found, isOurs) {
 		return denied("there is no disk of a store in %s or %s", deviceDir, volumeDiskDir)
+	}
+	if err := c.setVolumeAside(); err != nil {
+		return err
 	}
 	return c.recordNewStore(state)
 }

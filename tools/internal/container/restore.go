@@ -102,7 +102,7 @@ func (c *container) keepQuorumAs(name string) error {
 	if kept := filepath.Join(dir, name); !setup.Exists(kept) {
 		err := ashlar.RenameFile(filepath.Join(dir, "etcd"), kept)
 		if errors.Is(err, fs.ErrNotExist) {
-			err = errors.Join(os.Mkdir(kept, 0o700), setup.SyncDir(dir))
+			err = errors.Join(os.MkdirAll(kept, 0o700), setup.SyncDir(dir), setup.SyncDir(c.StateDir))
 		}
 		if err != nil {
 			return err

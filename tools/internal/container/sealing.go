@@ -107,12 +107,12 @@ func (c *container) sealVolume(ctx context.Context) error {
 	for _, file := range c.privateKeyFiles() {
 		if err := reseal(file); lacksKey(err) {
 			lost = lost || c.isInUse(file)
-		} else if err != nil {
+		} else if err != nil && (c.isInUse(file) || !errors.Is(err, secrets.ErrDamaged)) { // a recovery keeps damaged files
 			return err
 		}
 	}
 	if lost && c.env.cluster == nil { // a cluster has just issued its certificates
-		if err := c.replaceCA(ctx); err != nil {
+		if err := c.replaceCA(ctx, "sealed with another key"); err != nil {
 			return err
 		}
 	}
@@ -131,8 +131,8 @@ func (c *container) isInUse(privateKey string) bool {
 }
 
 // replaceCA is harmless in a single container, whose certificates nobody else trusts.
-func (c *container) replaceCA(ctx context.Context) error {
-	c.Say("Issuing new internal certificates, because the previous ones are sealed with another key.")
+func (c *container) replaceCA(ctx context.Context, previousAre string) error {
+	c.Say("Issuing new internal certificates, because the previous ones are %s.", previousAre)
 	keys, err := c.FirstSecrets()
 	if err == nil {
 		err = c.CreateCA(keys)
