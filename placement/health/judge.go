@@ -60,7 +60,7 @@ func (walked *WalkedMap) status(f Facts, linesMax int) Status {
 		st.Moves = t.progress(m, f)
 		st.ShardsUnconfirmed = unconfirmedShards(m, f)
 		whole := !c.unhealed && st.ShardsUnconfirmed == 0 && !slices.ContainsFunc(m.Hosts, func(h topology.Host) bool { return t.missed(m, h) })
-		whole = whole && len(f.DamagedStores) == 0
+		whole = whole && len(f.DamagedStores) == 0 && !st.layoutCostsTolerance(walked.violations())
 		st.Verdict = verdict(&st, whole && !f.Check.partitionIsClosed(), c.atRisk, slices.ContainsFunc(f.Hosts, func(h HostFacts) bool { return h.StateDir.Full() }))
 	}
 	if f.mapOutdated(m) {

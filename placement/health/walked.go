@@ -21,7 +21,7 @@ func WalkMap(m *topology.Map) *WalkedMap {
 	return &WalkedMap{
 		m:          m,
 		groups:     sync.OnceValue(func() census { return countGroups(m) }),
-		violations: sync.OnceValue(func() []layout.Violation { return layout.Check(m) }),
+		violations: sync.OnceValue(func() []layout.Violation { return violations(m) }),
 		belowShare: sync.OnceValue(func() []topology.DiskNum { return belowShare(m) }),
 	}
 }

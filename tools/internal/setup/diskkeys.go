@@ -9,6 +9,13 @@ import (
 	"ashlar/tools/internal/recovery"
 )
 
+// withoutKeyring ends the errors of a recovery that has no keyring.
+const withoutKeyring = "If the other servers of the cluster run, use --join-file instead. " +
+	"If no copy is left, the objects are lost, also with --accept-missing-keys. To reuse the disks then, " + reuseDisks + ". See docs/tasks/recovery.md"
+
+// reuseDisks is the remedy for disks of a cluster that will never return.
+const reuseDisks = "erase each device with `blkdiscard --zeroout --force DEVICE`, delete the files of each directory, and run `ashlar setup`"
+
 // recoveredKeyring returns the text of the cluster's keyring: that of a file if there is one and it has all
 // keys of the data disks, and otherwise theirs. The secret that opens it stays the root secret.
 func (r *Installer) recoveredKeyring(ctx context.Context, path string, sealed *recovery.DiskKeys) ([]byte, error) {
@@ -25,11 +32,9 @@ func (r *Installer) recoveredKeyring(ctx context.Context, path string, sealed *r
 			return text, nil
 		}
 	case sealed == nil:
-		return nil, invalid("the keyring is missing, and the data disks do not have it, because version 6 or earlier has written them: name your copy with --keyring. " +
-			"If the other servers of the cluster run, use --join-file instead. See docs/tasks/recovery.md")
+		return nil, invalid("the keyring is missing, and the data disks do not have it, because version 6 or earlier has written them: name your copy with --keyring. " + withoutKeyring)
 	case !onDisks:
-		return nil, invalid("the keyring is missing, and was kept off the data disks: name your copy with --keyring. " +
-			"If the other servers of the cluster run, use --join-file instead. See docs/tasks/recovery.md")
+		return nil, invalid("the keyring is missing, and was kept off the data disks: name your copy with --keyring. " + withoutKeyring)
 	}
 	ask := r.Options.AskSecret
 	if text != nil {

@@ -34,7 +34,8 @@ func StartOver(ctx context.Context, m *Machine, erase string, confirm func() err
 		return err
 	}
 	if r.Record == nil {
-		return denied("`ashlar setup` has not set this server up, so there is nothing to remove")
+		return denied("`ashlar setup` has not set this server up, so there is nothing to remove. " +
+			"To get the objects on the disks of an earlier installation, run `ashlar setup --recover`. To give them up, " + reuseDisks)
 	}
 	var disks []diskmgr.Found
 	if r.Record.Recovery != nil {
