@@ -50,7 +50,8 @@ func (c *Catalog) copyAccess(txn *meta.Txn, rec *row.Bucket) error {
 // in the bucket's row, so no recovery needs the copy, whether or not the bucket still exists.
 func AccessSweep(r *job.Runner) job.Job {
 	return job.Job{Name: "access sweep", Shards: 1, Every: time.Hour, Turn: func(ctx context.Context, _ *job.Turn) error {
-		journaled := r.View(meta.Options{Journaled: true}, nil)
+		// After a recovery, a newer copy can have the version that was read.
+		journaled := r.View(meta.Options{Journaled: true, Generation: new(metadb.GenerationOf(r.Map()))}, nil)
 		for {
 			page, err := journaled.Scan(ctx, metadb.DirectoryShard, metadb.Under(row.AccessKey(nil), sweptAtOnce))
 			if err != nil {
