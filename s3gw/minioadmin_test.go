@@ -332,6 +332,8 @@ func TestARepeatedRevocationByMCSaysThatItIsNotSaved(t *testing.T) {
 	w, rows := minioTown(t)
 	w.mcUser(t, "ann", "readwrite", "readonly")
 	w.mc(t, rootOfHome, "PUT", "update-group-members", `{"group":"g","members":["ann"]}`).has(t, 200)
+	w.mc(t, rootOfHome, "PUT", "add-canned-policy?name=p", allow(`"s3:GetObject"`, "arn:aws:s3:::*")).has(t, 200)
+	w.mc(t, rootOfHome, "PUT", "add-service-account", sealed+`{"targetUser":"ann","accessKey":"program","secretKey":"secret-of-program"}`).has(t, 200)
 	for _, c := range []struct {
 		method, target, body string
 		saved                int
@@ -340,6 +342,10 @@ func TestARepeatedRevocationByMCSaysThatItIsNotSaved(t *testing.T) {
 		{"PUT", "set-user-or-group-policy?userOrGroup=ann&policyName=&isGroup=false", "", 200},
 		{"PUT", "update-group-members", `{"group":"g","members":["ann"],"isRemove":true}`, 200},
 		{"PUT", "set-user-status?accessKey=ann&status=disabled", "", 200},
+		{"DELETE", "remove-canned-policy?name=p", "", 200},
+		{"PUT", "update-group-members", `{"group":"g","isRemove":true}`, 404},
+		{"DELETE", "delete-service-account?accessKey=program", "", 404},
+		{"DELETE", "remove-user?accessKey=ann", "", 404},
 	} {
 		rows.unsaved.Store(true)
 		for range 2 {

@@ -262,7 +262,7 @@ func updateAccount(c *call) (any, error) {
 func deleteAccount(c *call) (any, error) {
 	p, _, err := c.findAccount(c.permitOrSelf, "DeleteAccessKey")
 	if err != nil {
-		return nil, err
+		return nil, c.confirmGone(err)
 	}
 	return nil, c.Directory.DeleteKey(c.ctx, c.account, p.name, c.Query.Value("accessKey"))
 }

@@ -1,6 +1,7 @@
 package minioadmin
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -52,6 +53,14 @@ func invalid(format string, args ...any) error {
 }
 
 func is(err error, code s3.Code) bool { return err != nil && s3.Classify(err).Code == code }
+
+// confirmGone is for the error of a removal. It says that nothing is there only if a recovery would agree.
+func (c *call) confirmGone(err error) error {
+	if !is(err, s3.NoSuchEntity) {
+		return err
+	}
+	return cmp.Or(c.Directory.ConfirmSaved(c.ctx), err)
+}
 
 // racedIfExists is for the creation of something that did not exist a moment ago.
 func racedIfExists(err error) error {

@@ -32,7 +32,9 @@ func updateGroupMembers(c *call) (any, error) {
 	g, err := c.find(directory.Group, body.Group)
 	switch {
 	case err != nil:
-	case body.IsRemove || g.exists():
+	case body.IsRemove:
+		err = c.confirmGone(c.demand(g, actions...))
+	case g.exists():
 		err = c.demand(g, actions...)
 	default:
 		if err = c.permitOn(g, append(actions, "CreateGroup")...); err == nil {

@@ -159,13 +159,13 @@ func removePolicy(c *call) (any, error) {
 	case m.builtin || canned[name] != "":
 		return nil, invalid("The policy %q is built in, and cannot be removed.", name)
 	case m.row == nil:
-		return nil, nil
+		return nil, c.Directory.ConfirmSaved(c.ctx)
 	}
 	switch err := c.Directory.DeletePolicyAndVersions(c.ctx, c.account, m.arn); {
 	case is(err, s3.DeleteConflict):
 		return nil, coded(s3.InvalidRequest, "XMinioIAMPolicyInUse", "The policy %q is in use. Detach it first.", name)
 	case is(err, s3.NoSuchEntity):
-		return nil, nil
+		return nil, c.Directory.ConfirmSaved(c.ctx)
 	default:
 		return nil, err
 	}

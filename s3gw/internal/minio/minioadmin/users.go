@@ -183,7 +183,7 @@ func removeUser(c *call) (any, error) {
 		return nil, err
 	}
 	if err := c.demand(p, "DeleteUser", "DeleteAccessKey"); err != nil {
-		return nil, err
+		return nil, c.confirmGone(err)
 	}
 	if err := c.permitUnlinking(p); err != nil {
 		return nil, err
