@@ -39,7 +39,7 @@ func (f *flight) stranded() (pieces []int) {
 				}
 			}
 		}
-		if !spares.ClaimUnavailable(i, func(n topology.DiskNum) bool { return !f.full(n) }) {
+		if !spares.ClaimUnavailable(i, func(n topology.DiskNum) bool { return !f.m.Disks[n].Full && !f.full(n) }) {
 			pieces = append(pieces, i)
 		}
 	}
@@ -55,6 +55,6 @@ func (f *flight) mayRespond(i int) bool {
 func (f *flight) errStranded(i int) error {
 	_, group := f.m.Group(f.stripe.ID)
 	return ashlar.E("stripe: write", f.stripe.ID.String(), ashlar.Full, fmt.Errorf(
-		"disk %s is full and does not respond, and no suitable disk has free space for its piece: bring its host back, or add disks",
+		"disk %s is full and does not respond, and no suitable disk has free space for its piece: bring it online, or add disks",
 		f.m.Disks[group.Disks[i]].Name))
 }

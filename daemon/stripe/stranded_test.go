@@ -38,6 +38,8 @@ func TestAWriteLeavesNoPieceToAFullDiskThatDoesNotRespond(t *testing.T) {
 		"it is offline":           {6, fault{}, host(topology.HostDown, 1), false},
 		"it is marked out":        {6, fault{}, host(topology.HostOut, 1), true},
 		"it has failed":           {6, fault{}, func(m *topology.Map) { m.Disks[1].State = topology.DiskFailed }, true},
+		"it is indexing":          {6, fault{}, func(m *topology.Map) { m.Disks[1].State, m.Disks[1].Indexing = topology.DiskFailed, true }, false},
+		"a failed one has none":   {9, fault{hang: true}, func(m *topology.Map) { m.Disks[7].State, m.Disks[7].Full = topology.DiskFailed, true }, false},
 		"another disk has space":  {9, fault{hang: true}, nil, true},
 		"an offline one has":      {9, fault{}, host(topology.HostDown, 1, 7), true},
 		"the other disk has none": {9, fault{hang: true}, func(m *topology.Map) { m.Disks[7].Full = true }, false},

@@ -21,7 +21,7 @@ func (r *rooms) isFull(n topology.DiskNum) bool {
 func (r *rooms) offlineWithSpace(n topology.DiskNum) bool {
 	d := &r.m.Disks[n]
 	host := r.m.Host(d.Host)
-	return !r.m.Live(n) && !r.isFull(n) && !d.Drain && d.State != topology.DiskOut && host != nil && host.State != topology.HostOut
+	return !r.m.Live(n) && !d.Full && !d.Drain && d.State != topology.DiskOut && host != nil && host.State != topology.HostOut
 }
 
 // withSpace returns the live disks that take pieces, for each host that has some.

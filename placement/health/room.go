@@ -6,6 +6,7 @@ import (
 	"math"
 	"path"
 	"slices"
+	"strings"
 
 	"ashlar"
 	"ashlar/placement/topology"
@@ -341,6 +342,40 @@ func (r *raiser) room() {
 	}
 }
 
+// fullDisks names the full disks, and says what helps. Deletes free nothing on a disk that is offline.
+func (r *raiser) fullDisks() (names []string, remedy string) {
+	var hosts, indexing []string
+	live := false
+	for i, d := range r.m.Disks {
+		switch n := topology.DiskNum(i); {
+		case r.seats.has[i] == 0:
+			continue
+		case r.m.Live(n) && r.f.Disks[n].Room.full():
+			live = true
+		case r.m.Live(n) || !r.m.StaysFull(n):
+			continue
+		case r.m.Host(d.Host).State == topology.HostUp:
+			indexing = append(indexing, d.Name)
+		default:
+			hosts = append(hosts, r.m.Host(d.Host).Name)
+		}
+		names = append(names, d.Name)
+	}
+	if len(hosts) > 0 {
+		hosts = slices.Compact(slices.Sorted(slices.Values(hosts)))
+		remedy = fmt.Sprintf("bring %s back, or if that is impossible, run `ashlar host declare-lost %s`; ", list(hosts), strings.Join(hosts, " "))
+	}
+	if len(indexing) > 0 {
+		remedy += fmt.Sprintf("wait for %s to come online; ", list(indexing))
+	}
+	if remedy != "" && live {
+		remedy += "for the full disks that are online, "
+	} else if remedy != "" {
+		remedy += "if disks are still full then, "
+	}
+	return names, remedy + makeRoom
+}
+
 func (r *raiser) addRoom(room *Room) {
 	switch {
 	case room.tooSmall() && room.GroupsFull == 0:
@@ -348,19 +383,14 @@ func (r *raiser) addRoom(room *Room) {
 			"PUTs of large objects%s get 503: a piece of a full stripe does not fit the segments of %s.",
 			room.inClass(), plural(room.DisksTooSmall, "disk"))
 	case room.GroupsFull > 0:
-		var names []string
-		for i, d := range r.m.Disks {
-			if r.seats.has[i] > 0 && r.m.Live(topology.DiskNum(i)) && r.f.Disks[topology.DiskNum(i)].Room.full() {
-				names = append(names, d.Name)
-			}
-		}
+		names, remedy := r.fullDisks()
 		if room.Handoff {
 			r.add(Full, room.Class, makeRoom, "%d of %s have too few disks with free space: %d of %s are full (%s). "+
 				"New objects there go to handoff disks. When those are full too, PUTs get 503.", room.GroupsFull,
 				plural(r.m.TableLen(), "group")+room.inClass(), room.DisksFull, plural(r.st.Disks.Total, "disk"), list(names))
 			return
 		}
-		r.add(Full, room.Class, makeRoom, "PUTs to %d of %s get 503: %d of %s are full (%s). That stops neither reads nor deletes.", room.GroupsFull,
+		r.add(Full, room.Class, remedy, "PUTs to %d of %s get 503: %d of %s are full (%s). That stops neither reads nor deletes.", room.GroupsFull,
 			plural(r.m.TableLen(), "group")+room.inClass(), room.DisksFull, plural(r.st.Disks.Total, "disk"), list(names))
 	case room.near() && room.DegradedBytes > room.IntactBytes():
 		r.add(NearFull, room.Class, "add disks where `ashlar plan` shows the limit, or "+makeRoom,

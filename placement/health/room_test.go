@@ -161,6 +161,33 @@ func TestAFullDiskCountsWhileItsHostIsOffline(t *testing.T) {
 	}
 }
 
+func TestFullNamesOfflineDisksAndWhatBringsThemBack(t *testing.T) {
+	for name, c := range map[string]struct {
+		disks  int // on each host
+		host   topology.HostState
+		first  topology.DiskState
+		remedy string
+	}{
+		"its host is down":                 {1, topology.HostDown, topology.DiskUp, "bring HOST back, or if that is impossible, run `ashlar host declare-lost HOST`; "},
+		"it is indexing":                   {1, topology.HostUp, topology.DiskFailed, "wait for DISK to come online; "},
+		"its spare is full and has failed": {2, topology.HostDown, topology.DiskUp, "bring HOST back"},
+	} {
+		m, f := cluster(t, 6, 1, c.disks, ashlar.Code{K: 4, M: 2}), facts("p2")
+		roomy(m, &f, func(int) uint32 { return 3 })
+		d := &m.Disks[0]
+		d.Full, d.State, d.Indexing, m.Host(d.Host).State = true, c.first, c.first == topology.DiskFailed, c.host
+		if c.disks > 1 {
+			m.Disks[1].Full, m.Disks[1].State = true, topology.DiskFailed
+		}
+		codes := Judge(m, f).Codes
+		remedy := strings.NewReplacer("DISK", d.Name, "HOST", m.Host(d.Host).Name).Replace(c.remedy)
+		i := slices.IndexFunc(codes, func(c Code) bool { return c.Code == Full })
+		if i < 0 || !strings.Contains(codes[i].Summary, "("+d.Name+")") || !strings.HasPrefix(codes[i].Next, remedy) {
+			t.Errorf("%s: %+v", name, codes)
+		}
+	}
+}
+
 func TestDisksTooSmallForAStripeAreNamed(t *testing.T) {
 	m := cluster(t, 3, 2, 1, ashlar.Code{K: 2, M: 2})
 	f := Facts{Disks: map[topology.DiskNum]DiskFacts{}}

@@ -219,6 +219,7 @@ func (s *Machine) takeDisks(now time.Time, host ashlar.HostID, mem *heard, hb He
 		if d.Host == host && !mem.disks[d.ID] {
 			s.setDiskFailed(now, i)
 			s.setLastResort(i, Disk{Failed: true})
+			set(s, func(m *topology.Map) *bool { return &m.Disks[i].Indexing }, false)
 			s.reports[d.ID] = Disk{ID: d.ID, Name: d.Name, Failed: true, Reason: notSeen, FaultStamps: s.reports[d.ID].FaultStamps}
 		}
 	}
@@ -290,6 +291,7 @@ func (s *Machine) takeDisk(now time.Time, host ashlar.HostID, r Disk) bool {
 		s.setDiskState(now, i, topology.DiskUp)
 	}
 	s.setLastResort(i, r)
+	set(s, func(m *topology.Map) *bool { return &m.Disks[i].Indexing }, r.Failed && r.Indexing)
 	if !r.Failed && r.Room.SegmentBytes > 0 {
 		set(s, func(m *topology.Map) *bool { return &m.Disks[i].NearlyFull }, r.nearlyFull(s.Map().Disks[i].NearlyFull))
 		set(s, func(m *topology.Map) *bool { return &m.Disks[i].Full }, r.full(s.Map().Disks[i].Full))

@@ -41,6 +41,27 @@ func TestTheMapNamesFullDisks(t *testing.T) {
 	}
 }
 
+func TestAFailedDiskStaysFullOnlyWhileItIsIndexing(t *testing.T) {
+	c := newServers(t, 3, 2)
+	full, other := c.beats[0].Disks[0], c.beats[0].Disks[1]
+	full.Room = health.DiskRoom{SegmentBytes: ashlar.GiB}
+	dead := Disk{ID: full.ID, Name: full.Name, Failed: true}
+	indexing := Disk{ID: full.ID, Name: full.Name, Failed: true, Indexing: true}
+	for i, step := range []struct {
+		reports []Disk
+		want    bool
+	}{
+		{[]Disk{full, other}, true}, {[]Disk{indexing, other}, true}, {[]Disk{other}, false},
+		{[]Disk{indexing, other}, true}, {[]Disk{dead, other}, false},
+	} {
+		c.beats[0].Disks, c.beats[0].Full = step.reports, true
+		c.pass(time.Second)
+		if _, n := c.m().DiskByID(full.ID); c.m().StaysFull(n) != step.want {
+			t.Errorf("step %d: it is full: %t", i, !step.want)
+		}
+	}
+}
+
 func TestTheMapNamesTheDrivesOfADisk(t *testing.T) {
 	c := newServers(t, 3, 2)
 	d := &c.beats[0].Disks[0]

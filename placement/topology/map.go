@@ -111,6 +111,8 @@ type Disk struct {
 	NearlyFull bool
 	// Full: it was out of space when it last reported. See Map.StaysFull.
 	Full bool
+	// Indexing: it has failed only until its index is rebuilt, or until a command returns it.
+	Indexing bool
 	// Cleared is when an operator last cleared its errors.
 	Cleared time.Time
 	// ClearedStamps identifies the faults that its host had reported by then. Later ones are not cleared.
@@ -469,10 +471,11 @@ func (m *Map) Live(n DiskNum) bool {
 }
 
 // StaysFull reports whether a disk is expected to have no space when it next responds. That holds while its host
-// is offline too, because nothing frees space meanwhile. It ends when the disk fails or is marked out.
+// is offline or it is indexing too, because nothing frees space meanwhile. It ends when the disk is marked out, or
+// fails for another reason: a dead disk must not stop writes.
 func (m *Map) StaysFull(n DiskNum) bool {
 	d := &m.Disks[n]
-	if !d.Full || d.State != DiskUp {
+	if !d.Full || d.State == DiskOut || d.State == DiskFailed && !d.Indexing {
 		return false
 	}
 	h := m.Host(d.Host)

@@ -37,7 +37,7 @@ func FromMap(m *topology.Map) *Map {
 			Medium: uint32(d.Medium), MediumSet: d.MediumSet, LastResort: d.LastResort, ClearedUnixNanos: nanos(d.Cleared),
 			AutoDrain: d.AutoDrain, NoAutoDrain: d.NoAutoDrain, LeftGap: d.LeftGap, Serial: d.Serial, Bay: d.Bay, MostlyLost: d.MostlyLost,
 			ClearedStamps: d.ClearedStamps, ScrubRequestedUnixNanos: nanos(d.ScrubRequested), ScrubPausedUntilUnixNanos: nanos(d.ScrubPausedUntil),
-			Returned: d.Returned, NearlyFull: d.NearlyFull, Full: d.Full, Drives: string(d.Drives),
+			Returned: d.Returned, NearlyFull: d.NearlyFull, Full: d.Full, Indexing: d.Indexing, Drives: string(d.Drives),
 		}
 	}
 	for i, g := range m.Groups {
@@ -149,6 +149,7 @@ func toTree(m *topology.Map, w *Map) error {
 			AutoDrain: d.GetAutoDrain(), NoAutoDrain: d.GetNoAutoDrain(), LeftGap: d.GetLeftGap(), Serial: d.GetSerial(), Bay: d.GetBay(),
 			MostlyLost: d.GetMostlyLost(), ClearedStamps: d.GetClearedStamps(), Returned: d.GetReturned(), NearlyFull: d.GetNearlyFull(), Full: d.GetFull(),
 			ScrubRequested: Time(d.GetScrubRequestedUnixNanos()), ScrubPausedUntil: Time(d.GetScrubPausedUntilUnixNanos()), Drives: topology.Drives(d.GetDrives()),
+			Indexing: d.GetIndexing(),
 		}
 		if err := into16(m.Disks[i].ID[:], d.GetId()); err != nil {
 			return fmt.Errorf("disk %d: id: %w", i, err)

@@ -7237,6 +7237,7 @@ type Disk struct {
 	NearlyFull    bool   `protobuf:"varint,40,opt,name=nearly_full,json=nearlyFull,proto3" json:"nearly_full,omitempty"`
 	Drives        string `protobuf:"bytes,41,opt,name=drives,proto3" json:"drives,omitempty"`
 	Full          bool   `protobuf:"varint,42,opt,name=full,proto3" json:"full,omitempty"`
+	Indexing      bool   `protobuf:"varint,43,opt,name=indexing,proto3" json:"indexing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7449,6 +7450,13 @@ func (x *Disk) GetDrives() string {
 func (x *Disk) GetFull() bool {
 	if x != nil {
 		return x.Full
+	}
+	return false
+}
+
+func (x *Disk) GetIndexing() bool {
+	if x != nil {
+		return x.Indexing
 	}
 	return false
 }
@@ -8614,7 +8622,7 @@ const file_placement_proto_rawDesc = "" +
 	"\x04lost\x18\f \x01(\bR\x04lost\x12\x14\n" +
 	"\x05level\x18\x0e \x01(\rR\x05level\x12\x18\n" +
 	"\amachine\x18\x0f \x01(\tR\amachine\x12\x16\n" +
-	"\x06kernel\x18\x10 \x01(\tR\x06kernel\"\x9a\x06\n" +
+	"\x06kernel\x18\x10 \x01(\tR\x06kernel\"\xb6\x06\n" +
 	"\x04Disk\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\rR\x04host\x12\x12\n" +
@@ -8647,7 +8655,8 @@ const file_placement_proto_rawDesc = "" +
 	"\vnearly_full\x18( \x01(\bR\n" +
 	"nearlyFull\x12\x16\n" +
 	"\x06drives\x18) \x01(\tR\x06drives\x12\x12\n" +
-	"\x04full\x18* \x01(\bR\x04full\"d\n" +
+	"\x04full\x18* \x01(\bR\x04full\x12\x1a\n" +
+	"\bindexing\x18+ \x01(\bR\bindexing\"d\n" +
 	"\x05Group\x12\x14\n" +
 	"\x05disks\x18\x01 \x03(\rR\x05disks\x12\x14\n" +
 	"\x05moved\x18\x02 \x01(\x04R\x05moved\x12/\n" +

@@ -34,7 +34,7 @@ func sample() *topology.Map {
 		Disks: []topology.Disk{
 			{ID: ashlar.DiskID{1}, Host: 1, Name: "b1/d01", Bytes: 1 << 40, Since: since, Medium: topology.MediumSSD, MediumSet: true, NearlyFull: true, Full: true, Drives: "sda"},
 			{ID: ashlar.DiskID{2}, Host: 2, Name: "b2/d01", Bytes: 1 << 41, State: topology.DiskFailed, Drain: true,
-				LastResort: true, MostlyLost: true, Cleared: since, ClearedStamps: "a b", ScrubRequested: since, ScrubPausedUntil: since.Add(time.Hour), AutoDrain: true, NoAutoDrain: true, LeftGap: true, Returned: true, Serial: "ZL2", Bay: "7"},
+				LastResort: true, MostlyLost: true, Indexing: true, Cleared: since, ClearedStamps: "a b", ScrubRequested: since, ScrubPausedUntil: since.Add(time.Hour), AutoDrain: true, NoAutoDrain: true, LeftGap: true, Returned: true, Serial: "ZL2", Bay: "7"},
 		},
 		Groups: []topology.Group{{Disks: []topology.DiskNum{0, 1}, Moved: 5, Fills: []topology.Fill{{Position: 1, From: 0, Since: 4, Lost: true}}}, {Disks: []topology.DiskNum{1, 0}, Moved: 7}},
 		Shards: []topology.Shard{{
