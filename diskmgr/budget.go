@@ -5,7 +5,7 @@ package diskmgr
 // While failures are quick, the monitor finds each bad block (media.go). Once they exceed the budget, it assumes
 // the worst instead, as ddrescue does: it suspects an area around the failed read, and a longer one after each
 // further failure nearby. Readers that have other sources are kept out of those areas, and off the drive until
-// it has served others for long enough. A write ends the suspicion of what it covers.
+// it has served others for long enough. A write that reads back ends the suspicion of what it covers.
 
 import (
 	"errors"
@@ -41,13 +41,16 @@ var errSkipped = errors.New("this read is near it, and was skipped")
 
 // budget is the account of the time that failed reads have taken.
 type budget struct {
-	paidAt time.Time // when they will have had no more than their share
-	last   time.Time // the end of the last one
+	paidAt   time.Time // when they will have had no more than their share
+	last     time.Time // the end of the last one
+	failures uint64
 }
 
 // charge counts a failed read. A drive serves one at a time, so waiting for an earlier one is not counted again.
-func (b *budget) charge(began, now time.Time) {
-	if began.Before(b.last) {
+// It reports whether the read has waited for one.
+func (b *budget) charge(began, now time.Time) (queued bool) {
+	queued = began.Before(b.last)
+	if queued {
 		began = b.last
 	}
 	if b.paidAt.Before(began) {
@@ -57,6 +60,8 @@ func (b *budget) charge(began, now time.Time) {
 	if b.paidAt.Sub(now) > restMax {
 		b.paidAt = now.Add(restMax)
 	}
+	b.failures++
+	return queued
 }
 
 func (b *budget) exhausted(now time.Time) bool { return b.paidAt.Sub(now) > failedShare*failedBurst }
@@ -154,16 +159,21 @@ func (m *monitor) declinedError() error {
 	return ashlar.E("diskmgr: read", m.subject, ashlar.Busy, diskstate.ErrDeclined)
 }
 
-// readDevice is the only read of the device. It charges a failure to the budget.
 func (m *monitor) readDevice(p []byte, off int64) (int, error) {
+	n, _, err := m.readCharged(p, off)
+	return n, err
+}
+
+// readCharged is the only read of the device. It charges a failure to the budget: see budget.charge for queued.
+func (m *monitor) readCharged(p []byte, off int64) (n int, queued bool, err error) {
 	began := m.now()
-	n, err := m.IO.ReadAt(p, off)
+	n, err = m.IO.ReadAt(p, off)
 	if outcomeOf(health.Read, err) == health.Error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.mu.budget.charge(began, m.now())
+		queued = m.mu.budget.charge(began, m.now())
 	}
-	return n, err
+	return n, queued, err
 }
 
 // suspect adds the area around a failed read if the budget is exhausted, and reports whether it is. See areas.add for since.
@@ -175,6 +185,26 @@ func (m *monitor) suspect(off int64, bytes int) (since int64, exhausted bool) {
 	}
 	m.suspicions.Add(1)
 	return m.mu.suspected.add(off, bytes, min(marginMax, m.Bytes()/marginsPerDevice)), true
+}
+
+// Suspected returns the first byte and the end of each suspected area of the device.
+func (d *Disk) Suspected() (ranges [][2]int64) {
+	d.monitor.mu.Lock()
+	defer d.monitor.mu.Unlock()
+	for _, a := range d.monitor.mu.suspected {
+		ranges = append(ranges, [2]int64{a.from, a.to})
+	}
+	return ranges
+}
+
+// Suspect adds the areas that Suspected has returned for an earlier opening.
+func (d *Disk) Suspect(ranges [][2]int64) {
+	d.monitor.mu.Lock()
+	defer d.monitor.mu.Unlock()
+	for _, r := range ranges {
+		d.monitor.mu.suspected.keep(area{from: r[0], to: r[1], margin: marginFirst, failures: 1, lastAt: r[0]})
+		d.monitor.suspicions.Add(1)
+	}
 }
 
 // dataArea is the device of a disk's log.

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -114,5 +116,69 @@ func TestEffortDecidesWhatIsTried(t *testing.T) {
 	want("beside a write", near+4096, nil, bad, bad, bad)
 	if s.failures != 1 {
 		t.Errorf("%d reads have failed", s.failures)
+	}
+}
+
+// resetting is a healthy drive whose link fails every read that it gets before some time, at that time.
+type resetting struct {
+	*scratched
+	until time.Time
+}
+
+func (r resetting) ReadAt(p []byte, _ int64) (int, error) {
+	if wait := time.Until(r.until); wait > 0 {
+		time.Sleep(wait)
+		return 0, unix.EIO
+	}
+	return len(p), nil
+}
+
+func TestAResetOfTheLinkCountsAsOneBadBlock(t *testing.T) {
+	for _, effort := range []diskstate.Effort{diskstate.SkipSuspected, diskstate.WithinBudget} {
+		synctest.Test(t, func(t *testing.T) {
+			var mu sync.Mutex
+			badBlocks, skipped := 0, 0
+			m := newMonitor(resetting{until: time.Now().Add(7 * time.Second)}, "", label.Label{}, &OpenOptions{
+				Limits: health.DefaultLimits(), Now: time.Now,
+				MediaError: func(e MediaError) {
+					mu.Lock()
+					defer mu.Unlock()
+					if e.BadBlock {
+						badBlocks++
+					}
+				},
+			})
+			var readers sync.WaitGroup
+			for i := range int64(32) {
+				readers.Go(func() {
+					_, err := m.read(make([]byte, 4096), i*ashlar.GiB, effort)
+					mu.Lock()
+					defer mu.Unlock()
+					if err != nil && (effort == diskstate.SkipSuspected || !errors.Is(err, diskstate.ErrDeclined)) {
+						skipped++
+					}
+				})
+			}
+			readers.Wait()
+			if badBlocks != 1 || skipped != 1 || len(m.mu.suspected) != 1 {
+				t.Errorf("effort %d: %d bad blocks, %d failed reads, %d suspected areas", effort, badBlocks, skipped, len(m.mu.suspected))
+			}
+		})
+	}
+}
+
+func TestAWriteToASuspectedAreaIsReadBackAfterARestart(t *testing.T) {
+	before, s := scratchedMonitor(4096, 7*time.Second)
+	buf := make([]byte, 64*ashlar.KiB)
+	before.read(buf, s.from-8192, diskstate.SkipSuspected)
+	m, s := scratchedMonitor(4096, 7*time.Second)
+	disk := &Disk{monitor: m}
+	disk.Suspect((&Disk{monitor: before}).Suspected())
+	if _, err := m.WriteAt(buf, s.from); !errors.Is(err, diskstate.ErrBadBlock) {
+		t.Errorf("a write to a sector that stays bad returns %v", err)
+	}
+	s.to = s.from - ashlar.GiB
+	if _, err := m.WriteAt(buf, s.from); err != nil || m.admit(s.from, len(buf), diskstate.SkipSuspected) != nil {
+		t.Errorf("a write to a replaced sector returns %v, and leaves %v suspected", err, disk.Suspected())
 	}
 }

@@ -56,6 +56,8 @@ type Facts struct {
 	Counters                      health.Counters
 	// Hung says what hangs; empty if nothing does.
 	Hung string
+	// FailedReads counts those of the device since it was opened, the monitor's own included.
+	FailedReads uint64
 	// Slow says how the disk is slow, as of SlowMeasured; empty if it is not.
 	Slow         string
 	SlowMeasured time.Time
@@ -113,6 +115,7 @@ func (d *Disk) Tick(peers health.Latency) Facts {
 	defer d.monitor.mu.Unlock()
 	f.State, f.Why, f.Since = d.monitor.mu.machine.State()
 	f.Counters, f.Hung = d.monitor.mu.machine.Counters(), d.monitor.mu.machine.Hung()
+	f.FailedReads = d.monitor.mu.budget.failures
 	f.Slow, f.SlowMeasured = d.monitor.mu.machine.Slow()
 	return f
 }

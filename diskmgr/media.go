@@ -51,12 +51,26 @@ func (m *monitor) read(p []byte, off int64, effort diskstate.Effort) (int, error
 		defer m.searches.begin(off, len(p))()
 		return m.readInParts(p, off)
 	}
-	n, err := m.run(health.Read, off, len(p), func() (int, error) { return m.readDevice(p, off) })
+	var queued bool
+	n, err := m.run(health.Read, off, len(p), func() (n int, err error) {
+		n, queued, err = m.readCharged(p, off)
+		return n, err
+	})
 	if outcomeOf(health.Read, err) != health.Error {
 		return n, err
 	}
 	if !m.responds() {
 		return 0, err
+	}
+	// A reset of the link fails all reads in the queue, so only the first failure of a stall shows a bad place.
+	if effort != diskstate.FullEffort && queued && m.admit(0, 0, diskstate.WithinBudget) != nil {
+		if err := m.admit(off, len(p), effort); err != nil {
+			return 0, err
+		}
+		if err = m.probeRead(p, off); err == nil {
+			m.mediaError(MediaError{Offset: off})
+			return len(p), nil
+		}
 	}
 	if effort != diskstate.FullEffort {
 		if since, exhausted := m.suspect(off, len(p)); exhausted {
@@ -224,11 +238,11 @@ func (m *monitor) checkWrite(off int64, bytes int, err error) error {
 	return m.badBlockError(health.Write, off, err)
 }
 
-// readBack checks the bad blocks that a write has covered. A drive replaces such a sector only while it
+// readBack checks the bad blocks and suspected areas that a write has covered. A drive replaces a sector only while it
 // has spare ones, and may accept the write either way.
 func (m *monitor) readBack(off int64, bytes int) error {
 	m.mu.Lock()
-	m.mu.suspected.remove(off, bytes)
+	_, suspected := m.mu.suspected.overlapping(off, bytes)
 	covered := slices.Clone(m.mu.bad.within(off, bytes))
 	m.mu.Unlock()
 	for _, b := range covered {
@@ -236,6 +250,15 @@ func (m *monitor) readBack(off int64, bytes int) error {
 			return m.badBlockError(health.Write, b.off, unix.EIO)
 		}
 	}
+	if !suspected {
+		return nil
+	}
+	if err := m.probeRead(blockdev.Aligned(bytes), off); err != nil {
+		return m.badBlockError(health.Write, off, err)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.suspected.remove(off, bytes)
 	return nil
 }
 
