@@ -21,7 +21,7 @@ func (h *Host) newMover(memory *buffer.Share) *mover.Mover {
 		Maps: h.place.Map, Dial: h.disksOf, Memory: memory, Spend: h.spend, Missing: h.forgotten, Waits: h.repairsWait,
 		Leftover: func(ctx context.Context, all []rollcall.Held) { h.leftover.Look(ctx, all) },
 		Young:    time.Duration(h.cfg.OrphanGrace), JournalListed: h.journalListed, Log: h.log,
-		Yields: h.yields, TempDir: h.cfg.Dir, TempSpace: h.tempSpace,
+		Pending: h.repairPending, Yields: h.yields, TempDir: h.cfg.Dir, TempSpace: h.tempSpace,
 	}
 	if referee := h.withJournal(); referee != nil {
 		cfg.Refers = func(ctx context.Context, id ashlar.StripeID, o ashlar.Owner) (bool, error) {
@@ -56,6 +56,11 @@ func (h *Host) releasing(disk ashlar.DiskID, id wire.PieceID) bool {
 func (h *Host) repairsWait(group ashlar.GroupID, position int) bool {
 	q := h.repairs.Load()
 	return q == nil || q.Waits(group, position)
+}
+
+func (h *Host) repairPending(id wire.PieceID) bool {
+	q := h.repairs.Load()
+	return q != nil && q.Pending(id)
 }
 
 // untried counts the stripes that repair has not tried yet.

@@ -99,6 +99,8 @@ type Config struct {
 	Missing func(stripe.Missed) bool
 	// Waits reports whether repair has pieces to rebuild for a position.
 	Waits func(group ashlar.GroupID, position int) bool
+	// Pending reports whether repair has a piece, and has not failed on its stripe.
+	Pending func(wire.PieceID) bool
 	// Leftover is given pieces that no row refers to, and decides about them. It may not
 	// keep the slice.
 	Leftover func(context.Context, []rollcall.Held)
@@ -121,6 +123,8 @@ type Mover struct {
 	moving sync.Map // of localCopy
 	// spending has an element for each piece that waits for the budget.
 	spending chan struct{}
+	// sparedMax is sparedPiecesMax, except in tests.
+	sparedMax int
 
 	mu struct {
 		sync.Mutex
@@ -172,15 +176,17 @@ type job struct {
 	listed     bool        // a visit has set left
 	triedAll   bool        // the last visit was complete, and the destinations are the same
 	failure    string      // the error of the last visit, or empty
-	// repairing has the damaged pieces that repair has accepted since the last change.
-	repairing map[segment.Key]bool
+	// repairing has the pieces that repair has accepted since the last change, until they arrive.
+	repairing map[segment.Key]handover
+	// rebuilding has a bit for each position of which the last visit has left an unread piece to repair.
+	rebuilding uint64
 }
 
 // New returns a mover without disks.
 func New(cfg Config) *Mover {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	cfg.Young = cmp.Or(cfg.Young, DefaultYoung)
-	v := &Mover{cfg: cfg, wake: make(chan struct{}, 1), spending: make(chan struct{}, topology.MoveWorkers)}
+	v := &Mover{cfg: cfg, wake: make(chan struct{}, 1), spending: make(chan struct{}, topology.MoveWorkers), sparedMax: sparedPiecesMax}
 	v.mu.logs, v.mu.unscanned = map[ashlar.DiskID]Log{}, map[ashlar.DiskID]Log{}
 	v.mu.todo, v.mu.copied = map[localGroup]*job{}, map[localPosition]target{}
 	v.mu.sweeps = map[ashlar.DiskID]int{}

@@ -119,6 +119,9 @@ func TestWaits(t *testing.T) {
 			t.Error("nothing was queued")
 		}
 		q.Add(one)
+		if !q.Pending(one.PieceID) || q.Pending(wire.PieceID{Stripe: one.Stripe}) {
+			t.Error("the piece at position 2 is pending, and no other one")
+		}
 		if !q.Waits(0, 2) || q.Waits(0, 1) {
 			t.Error("the piece at position 2 waits, and no other one")
 		}
@@ -128,6 +131,10 @@ func TestWaits(t *testing.T) {
 		})
 		if !q.Waits(3, 2) || q.Waits(0, 2) {
 			t.Error("the piece belongs to the last of four groups")
+		}
+		q.putOff(one.Stripe)
+		if q.Pending(one.PieceID) || !q.Waits(3, 2) {
+			t.Error("after a failure the piece waits, and is not pending")
 		}
 		q.forget(one.PieceID)
 		if q.Waits(3, 2) {

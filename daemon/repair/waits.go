@@ -2,6 +2,7 @@ package repair
 
 import (
 	"ashlar"
+	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
 
@@ -35,6 +36,14 @@ func (q *Queue) Waits(group ashlar.GroupID, position int) bool {
 		}
 	}
 	return q.mu.waiting.count[place{group, uint8(position)}] > 0
+}
+
+// Pending reports whether a piece is on the queue, and no attempt at its stripe has failed.
+func (q *Queue) Pending(id wire.PieceID) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	j := q.mu.stripes[id.Stripe]
+	return j != nil && j.missing[id.Index] && j.failures == 0
 }
 
 // add changes the count for one piece, unless Waits has never been called.
