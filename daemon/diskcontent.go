@@ -30,7 +30,7 @@ const (
 // checkContent reads the label and some records, and repairs the label. It reports whether the disk is still open.
 func (d *disks) checkContent(ctx context.Context, s *slot, disk *diskmgr.Disk, wal *segment.Log) bool {
 	labels, err := disk.CheckLabel()
-	s.faults.SetUnreadable(disk.BadBlocks())
+	s.keepBadPlaces(disk)
 	if ashlar.Is(err, ashlar.Stale) {
 		d.log.Error("the disk has another owner", "disk", s.name, "path", s.path, "error", err)
 		_, why, _ := disk.Health()
@@ -89,8 +89,8 @@ func (d *disks) sample(ctx context.Context, s *slot, wal *segment.Log, suspiciou
 	if !suspicious {
 		return 0, 0, false
 	}
-	intact, lost, err := wal.Sample(ctx, sampleRecords) // the monitor deals with a device that fails
-	s.newCorruption.Store(err != nil)                   // what a complete sample has met is no reason for another
+	intact, lost, err := sampleSparingly(ctx, wal.Sample) // the monitor deals with a device that fails
+	s.newCorruption.Store(err != nil)                     // what a complete sample has met is no reason for another
 	return intact, lost, err == nil
 }
 

@@ -61,6 +61,7 @@ func (d *disks) resumeFaults(s *slot, disk *diskmgr.Disk) {
 	s.faults.SetDrive(d.identityOf(s.path))
 	s.faults.SetBay(diskmgr.BayOf("/", s.path))
 	disk.SetBadBlocks(s.faults.Unreadable())
+	disk.Suspect(s.faults.Suspected())
 	disk.SetSlow(s.faults.Slow())
 	s.labels, s.sampled = diskmgr.LabelFaults{}, time.Now()
 	s.sampleReads.Store(0)
@@ -80,6 +81,12 @@ func (d *disks) resumeFaults(s *slot, disk *diskmgr.Disk) {
 	if slices.ContainsFunc(unreadable, isNew) {
 		s.faults.AddOtherError()
 	}
+}
+
+// keepBadPlaces gives the history what the next monitor needs.
+func (s *slot) keepBadPlaces(disk *diskmgr.Disk) {
+	s.faults.SetUnreadable(disk.BadBlocks())
+	s.faults.SetSuspected(disk.Suspected())
 }
 
 // saveFaults writes the history if it has changed. After a failure, such as on a full volume, it pauses.

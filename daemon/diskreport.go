@@ -62,23 +62,30 @@ func (d *disks) tick(s *slot, usual diskhealth.Latency) {
 		s.latency.update(now, totals)
 	}
 	s.faults.SetSlow(facts.Slow, facts.SlowMeasured)
+	d.followHangLocked(s, facts)
+	d.routeLocked(s)
+}
+
+// followHangLocked counts a hang as an outage when it ends, unless a read has failed: that counts as a media error.
+func (d *disks) followHangLocked(s *slot, facts diskmgr.Facts) {
 	switch {
 	case facts.State == diskhealth.Failed: // until the watcher closes it
 	case facts.Hung == "":
 		if s.hung != "" {
 			d.log.Info("the disk responds again", "disk", s.name)
+			if s.out == diskstate.Healthy && facts.FailedReads == s.failedBeforeHang {
+				s.faults.AddOutage(time.Now())
+			}
 		}
 		s.hung, s.hungSince = "", time.Time{}
 	case s.hungSince.IsZero(): // after a pause of the whole machine, every request looks old at first
-		s.hungSince = time.Now()
+		s.hungSince, s.failedBeforeHang = time.Now(), facts.FailedReads
 	case s.hung != "":
 		s.hung = facts.Hung
 	case time.Since(s.hungSince) >= watchEvery:
 		d.log.Warn("the disk does not respond", "disk", s.name, "why", facts.Hung)
 		s.hung = facts.Hung
-		s.faults.AddOutage(time.Now())
 	}
-	d.routeLocked(s)
 }
 
 func (s *slot) report() (r client.Disk, known bool) {

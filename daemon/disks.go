@@ -125,6 +125,7 @@ type slot struct {
 	counters             diskhealth.Counters // of the monitor, at the last heartbeat
 	latency              recentLatency
 	hungSince, labelRead time.Time // see readableLocked
+	failedBeforeHang     uint64    // diskmgr.Facts.FailedReads at hungSince
 
 	// See diskpaths.go.
 	opens      ashlar.DiskID // while it is being opened

@@ -119,11 +119,11 @@ func (d *disks) updateMode(ctx context.Context, s *slot, disk *diskmgr.Disk, wal
 	}
 }
 
-// countOutage counts that a disk stops working, unless it had stopped already.
+// countOutage counts that a disk stops working, unless it is out of service already. See also followHangLocked.
 func (s *slot) countOutage() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.out == diskstate.Healthy && s.hung == "" {
+	if s.out == diskstate.Healthy {
 		s.faults.AddOutage(time.Now())
 	}
 }
@@ -150,7 +150,7 @@ func (d *disks) retireAs(s *slot, state diskstate.State, why string) {
 	if disk != nil {
 		counters, _ := disk.IO()
 		s.countErrorsLocked(counters)
-		s.faults.SetUnreadable(disk.BadBlocks())
+		s.keepBadPlaces(disk)
 	}
 	s.disk, s.wal, s.out, s.reason, s.lost = nil, nil, state, why, nil
 	s.mu.Unlock()

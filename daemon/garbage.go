@@ -34,11 +34,13 @@ func (h *Host) searchOrphans() orphan.Config {
 			if err != nil {
 				return wire.Piece{}, err
 			}
-			told, err := pieces.DescribePiece(ctx, wire.PieceRange{PieceID: id, Disk: disk, Epoch: m.Epoch})
-			if ashlar.Is(err, ashlar.Corrupt) {
-				return describeOther(ctx, m, h.registry.Pieces, id, err)
-			}
-			return told, err
+			return describeSparingly(ctx, m, func(ctx context.Context) (wire.Piece, error) {
+				told, err := pieces.DescribePiece(ctx, wire.PieceRange{PieceID: id, Disk: disk, Epoch: m.Epoch})
+				if ashlar.Is(err, ashlar.Corrupt) {
+					return describeOther(ctx, m, h.registry.Pieces, id, err)
+				}
+				return told, err
+			})
 		},
 		Referred: h.referred,
 		Delete: func(ctx context.Context, id ashlar.StripeID, code ashlar.Code) error {

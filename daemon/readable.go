@@ -222,13 +222,24 @@ func (l *pieceLookup) findHandoffs(ctx context.Context, stripes []ashlar.Stripe,
 	})
 }
 
-// verify reports whether k pieces of a stripe can be read.
+// verify reports whether k pieces of a stripe can be read. It enters suspected areas only if the other pieces are too few.
 func (l *pieceLookup) verify(ctx context.Context, s ashlar.Stripe, holders map[wire.PieceID][]topology.Seat) bool {
 	needed, size := int(s.Code.K), ec.LayoutOf(s).PieceBytes()
-	for i := 0; i < s.Code.Pieces() && needed > 0; i++ {
-		id := wire.PieceID{Stripe: s.ID, Index: uint8(i)}
-		if slices.ContainsFunc(holders[id], func(at topology.Seat) bool { return l.read(ctx, at, id, size) == nil }) {
-			needed--
+	var intact, corrupt [ashlar.PiecesMax]bool
+	for pass, ctx := range sparingFirst(ctx, l.m) {
+		for i := 0; i < s.Code.Pieces() && needed > 0; i++ {
+			if intact[i] || pass > 0 && !corrupt[i] {
+				continue
+			}
+			id := wire.PieceID{Stripe: s.ID, Index: uint8(i)}
+			intact[i] = slices.ContainsFunc(holders[id], func(at topology.Seat) bool {
+				err := l.read(ctx, at, id, size)
+				corrupt[i] = corrupt[i] || ashlar.Is(err, ashlar.Corrupt)
+				return err == nil
+			})
+			if intact[i] {
+				needed--
+			}
 		}
 	}
 	return needed == 0

@@ -50,6 +50,7 @@ type record struct {
 	Counts
 	Cleared       time.Time   `json:"cleared,omitzero"`
 	Unreadable    []int64     `json:"unreadable,omitempty"` // offsets of the blocks that are still bad
+	Suspected     [][2]int64  `json:"suspected,omitempty"`  // ranges that were skipped instead of searched
 	BadAreas      []int64     `json:"bad_areas,omitempty"`
 	CorruptAt     []int64     `json:"corrupt_at,omitempty"`
 	RecentOutages []time.Time `json:"recent_outages,omitempty"`
@@ -222,6 +223,16 @@ func (h *History) SetUnreadable(offsets []int64) {
 
 // Unreadable returns the slice that SetUnreadable got, for reading only.
 func (h *History) Unreadable() []int64 { return h.snapshot().Unreadable }
+
+// SetSuspected keeps the suspected areas for the next opening. It takes over the slice.
+func (h *History) SetSuspected(ranges [][2]int64) {
+	if !slices.Equal(ranges, h.Suspected()) {
+		h.change(func(r *record) { r.Suspected = ranges })
+	}
+}
+
+// Suspected returns the slice that SetSuspected got, for reading only.
+func (h *History) Suspected() [][2]int64 { return h.snapshot().Suspected }
 
 // SetDrive keeps the identity of the drive on which the disk was opened.
 func (h *History) SetDrive(identity string) {
