@@ -66,6 +66,13 @@ func (c *Claim) claim(ctx context.Context, q Cluster, path, name string) (id ash
 }
 
 func (c *Claim) writeLabel(ctx context.Context, m *topology.Map, path, name string) (l label.Label, err error) {
+	if c.Erase != "" { // otherwise only a blank device is written to
+		others, err := c.holdOtherPaths(path)
+		if err != nil {
+			return l, err
+		}
+		defer others.Close()
+	}
 	began := time.Now()
 	err = c.Progress.During(func() error {
 		disk, err := diskmgr.Claim(ctx, path, diskmgr.ClaimOptions{

@@ -35,6 +35,8 @@ type Host struct {
 	Unattended bool
 	// Wrap, if set, replaces the I/O of the devices that are grown, released or tested. It is for simulations.
 	Wrap func(blockdev.IO) blockdev.IO
+
+	paths func(string) []string // replaces Paths in tests
 }
 
 func rejected(format string, args ...any) error { return exit.Errorf(exit.Rejected, format, args...) }
@@ -89,10 +91,15 @@ func (h *Host) hold(path string) (*Held, error) {
 	if err != nil {
 		return nil, exit.RejectedIf(err, ashlar.Busy)
 	}
-	if h.Wrap != nil {
-		return &Held{h.Wrap(dev), dev}, nil
+	others, err := h.holdOtherPaths(path)
+	if err != nil {
+		dev.Close()
+		return nil, exit.RejectedIf(err, ashlar.Busy)
 	}
-	return &Held{dev, dev}, nil
+	if h.Wrap != nil {
+		return &Held{h.Wrap(dev), append(others, dev)}, nil
+	}
+	return &Held{dev, append(others, dev)}, nil
 }
 
 // holdBlank holds a device, and rejects it unless it is blank then.

@@ -3,10 +3,14 @@ package drives
 // A dual-ported drive is two devices unless multipathd joins them.
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 
+	"ashlar"
+	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/probe"
 )
 
@@ -44,4 +48,41 @@ func Entries(links string, paths []string) []string {
 		}
 	}
 	return append(byID[:min(1, len(byID))], patterns...)
+}
+
+// heldPaths are closed together.
+type heldPaths []*blockdev.Device
+
+func (all heldPaths) Close() (err error) {
+	for _, dev := range all {
+		err = errors.Join(err, dev.Close())
+	}
+	return err
+}
+
+// holdOtherPaths holds the other paths to a drive, because a daemon locks only those that its configuration has. It
+// fails with the kind Busy if one is in use. Nobody can use a path that does not open.
+func (h *Host) holdOtherPaths(path string) (held heldPaths, err error) {
+	paths := Paths
+	if h.paths != nil {
+		paths = h.paths
+	}
+	diskAt := func(path string) ashlar.DiskID {
+		return examine(context.Background(), path, ashlar.ClusterID{}).Label.Disk
+	}
+	for _, other := range paths(path) {
+		if Resolve(other) == Resolve(path) {
+			continue
+		}
+		dev, err := blockdev.OpenWith(other, blockdev.Options{Engine: blockdev.EnginePread})
+		if err == nil {
+			held = append(held, dev)
+		} else if ashlar.Is(err, ashlar.Busy) {
+			if id := diskAt(other); id == (ashlar.DiskID{}) || id == diskAt(path) { // or two drives have one WWN
+				held.Close()
+				return nil, err
+			}
+		}
+	}
+	return held, nil
 }

@@ -7,8 +7,11 @@ import (
 	"slices"
 	"testing"
 
+	"ashlar"
 	"ashlar/diskmgr"
+	"ashlar/diskmgr/blockdev"
 	"ashlar/diskmgr/probe"
+	"ashlar/placement/topology"
 )
 
 func TestADriveWithTwoPathsIsConfiguredWithBoth(t *testing.T) {
@@ -33,5 +36,38 @@ func TestADriveWithTwoPathsIsConfiguredWithBoth(t *testing.T) {
 	blank := []diskmgr.Found{{Device: devices[0]}, {Device: devices[1]}, {Device: devices[2]}}
 	if all := candidates(nil, 0, blank); len(all) != 2 {
 		t.Errorf("two drives are %d candidates for a replacement", len(all))
+	}
+}
+
+func TestADriveInUseIsNotWrittenThroughItsOtherPath(t *testing.T) {
+	t.Parallel() // each rejection waits for the lock
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	m, dir := &topology.Map{Cluster: ashlar.ClusterID{1}}, t.TempDir()
+	used, second, unrelated := dir+"/a", dir+"/b", dir+"/c"
+	check(errors.Join(blockdev.Create(used, diskmgr.DeviceBytesMin, true), blockdev.Create(unrelated, diskmgr.DeviceBytesMin, true)))
+	disk, err := diskmgr.Claim(t.Context(), used, diskmgr.ClaimOptions{OpenOptions: diskmgr.OpenOptions{Cluster: m.Cluster}})
+	check(err)
+	defer disk.Close()
+	content, err := os.ReadFile(used)
+	check(errors.Join(err, os.WriteFile(second, content, 0o600)))
+	c := Claim{Host: Host{paths: func(path string) []string { return []string{used, path} }}, Erase: "b"}
+	if _, err := c.writeLabel(t.Context(), m, second, "h/d02"); !ashlar.Is(err, ashlar.Busy) {
+		t.Errorf("a claim: %v", err)
+	}
+	if _, err := c.hold(second); !ashlar.Is(err, ashlar.Busy) {
+		t.Errorf("a release: %v", err)
+	}
+	dev, err := c.hold(unrelated) // it only has the same WWN
+	check(err)
+	check(errors.Join(dev.Close(), disk.Close()))
+	for range 2 {
+		dev, err = c.hold(second)
+		check(err)
+		check(dev.Close())
 	}
 }
