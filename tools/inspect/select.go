@@ -23,6 +23,8 @@ type Selection struct {
 	Unread int
 	// LastOther is when the newest of the other pieces was written, deleted or not.
 	LastOther time.Time
+	// LastSequence is the highest sequence number of all records.
+	LastSequence uint64
 
 	d     *disk
 	salts map[int]uint64 // by segment
@@ -68,6 +70,7 @@ func (d *disk) selectPieces(ctx context.Context, want func(stripe [16]byte) bool
 	d.log.dev = &footerReader{dev: dev, log: d.log}
 	defer func() { d.log.dev = dev }()
 	err := d.each(ctx, whole, func(int, error) { s.Unread++ }, func(r *Record) {
+		s.LastSequence = max(s.LastSequence, r.Sequence)
 		if !want(r.Stripe) {
 			if at := time.Unix(0, r.Written); !r.Tombstone && at.After(s.LastOther) {
 				s.LastOther = at

@@ -35,6 +35,8 @@ type Disk struct {
 	// LastWrite is the time of its newest piece of an object; zero if that is not known.
 	LastWrite time.Time
 
+	// lastSequence is that of the last record on a local device.
+	lastSequence uint64
 	// discovered: its server was found in a network or a cluster map, and not named.
 	discovered bool
 	// undescribed are missing from Pieces. Only a disk that is read through its daemon has any.
@@ -78,21 +80,41 @@ func Local(ctx context.Context, patterns []string, progress func(done, all int))
 	return slices.DeleteFunc(found, func(d Disk) bool { return d.ID == ashlar.DiskID{} && !named[d.Where] }), context.Cause(ctx)
 }
 
-// oncePerDisk keeps the device with the newest label of each disk. Another is a second path or a clone.
+// oncePerDisk keeps one device of each disk. Another is a second path or a clone.
 func oncePerDisk(ctx context.Context, found []Disk) (kept []Disk) {
-	paths := map[ashlar.DiskID][]string{}
+	devices := map[ashlar.DiskID][]Disk{}
 	for _, d := range found {
-		paths[d.ID] = append(paths[d.ID], d.Where)
+		devices[d.ID] = append(devices[d.ID], d)
 	}
 	for _, d := range found {
-		if len(paths[d.ID]) > 1 && d.ID != (ashlar.DiskID{}) {
-			paths[d.ID] = []string{cmp.Or(diskmgr.Locate(ctx, paths[d.ID], d.Cluster)[d.ID], d.Where)}
+		if len(devices[d.ID]) > 1 && d.ID != (ashlar.DiskID{}) {
+			devices[d.ID] = []Disk{newest(ctx, devices[d.ID])}
 		}
-		if slices.Contains(paths[d.ID], d.Where) {
+		if d.ID == (ashlar.DiskID{}) || devices[d.ID][0].Where == d.Where {
 			kept = append(kept, d)
 		}
 	}
 	return kept
+}
+
+// newest returns the device of a disk with the newest label. Writes do not change a label, so among equal ones the
+// last record decides.
+func newest(ctx context.Context, devices []Disk) Disk {
+	var paths []string
+	var cluster ashlar.ClusterID
+	for _, d := range devices {
+		paths, cluster = append(paths, d.Where), cmp.Or(cluster, d.Cluster)
+	}
+	located, _ := diskmgr.Survey(ctx, paths, cluster, nil)
+	labels := located[devices[0].ID]
+	for _, s := range labels {
+		if diskmgr.RevisionOf(s.Label) != diskmgr.RevisionOf(labels[0].Label) {
+			devices = slices.DeleteFunc(devices, func(d Disk) bool { return d.Where == s.Path })
+		}
+	}
+	return slices.MaxFunc(devices, func(a, b Disk) int {
+		return cmp.Or(cmp.Compare(a.lastSequence, b.lastSequence), cmp.Compare(len(a.Pieces), len(b.Pieces)))
+	})
 }
 
 // scan lists the journal's pieces on one device.
@@ -102,7 +124,7 @@ func scan(ctx context.Context, path string) Disk {
 		return Disk{Where: path, Problem: err.Error()}
 	}
 	context.AfterFunc(ctx, s.Close)
-	d := Disk{ID: s.Disk, Cluster: s.Cluster, Name: s.Name, Where: path, LastWrite: s.LastOther}
+	d := Disk{ID: s.Disk, Cluster: s.Cluster, Name: s.Name, Where: path, LastWrite: s.LastOther, lastSequence: s.LastSequence}
 	if s.Unread > 0 {
 		d.Problem = fmt.Sprintf("%d segments or record headers cannot be read", s.Unread)
 	}
