@@ -35,8 +35,7 @@ func (d *disks) checkContent(ctx context.Context, s *slot, disk *diskmgr.Disk, w
 		d.log.Error("the disk has another owner", "disk", s.name, "path", s.path, "error", err)
 		_, why, _ := disk.Health()
 		d.retire(s, why)
-		s.faults.SetOtherOwner()
-		s.retry = retryTimer{}
+		s.yieldToOwner()
 		return false
 	}
 	if labels.Unreadable < label.Copies {

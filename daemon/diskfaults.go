@@ -58,6 +58,9 @@ func (d *disks) loadFaults(s *slot, id ashlar.DiskID) {
 // resumeFaults gives a new monitor what the history knows, and counts what its opening has met.
 func (d *disks) resumeFaults(s *slot, disk *diskmgr.Disk) {
 	d.loadFaults(s, disk.Label().Disk)
+	if last := s.faults.Drive(); !d.isDrive(s.path, last) {
+		s.formerDrive = last
+	}
 	s.faults.SetDrive(d.identityOf(s.path))
 	s.faults.SetBay(diskmgr.BayOf("/", s.path))
 	disk.SetBadBlocks(s.faults.Unreadable())

@@ -10,15 +10,16 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"os"
 	"slices"
 	"strings"
 	"sync"
 
 	"ashlar"
-	"ashlar/daemon/internal/diskfaults"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
+	"ashlar/diskmgr/label"
 	"ashlar/internal/timedpath"
 	placehealth "ashlar/placement/health"
 )
@@ -40,18 +41,23 @@ func (o otherPath) release() {
 // clones are the devices that were seen beside their disks. It is safe for concurrent use.
 type clones struct {
 	mu        sync.Mutex
-	revisions map[diskmgr.Revision]bool // these recognize a clone at any path, also once the disk is gone
-	names     map[string]string         // of the disks, by the paths of their clones
+	revisions map[diskmgr.Revision]string // why not to use one; they recognize it at any path, also once the disk is gone
+	why       map[string]string           // the same, by path
 }
 
+func cloneOf(l label.Label) string { return placehealth.CloneOf + cmp.Or(l.Name, l.Disk.String()) }
+
 func (c *clones) add(s diskmgr.Sighting) {
+	c.addBecause(s, cloneOf(s.Label)+", and no second path to its drive")
+}
+
+func (c *clones) addBecause(s diskmgr.Sighting, why string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.revisions == nil {
-		c.revisions, c.names = map[diskmgr.Revision]bool{}, map[string]string{}
+		c.revisions, c.why = map[diskmgr.Revision]string{}, map[string]string{}
 	}
-	c.revisions[diskmgr.RevisionOf(s.Label)] = true
-	c.names[s.Path] = cmp.Or(s.Label.Name, s.Label.Disk.String())
+	c.revisions[diskmgr.RevisionOf(s.Label)], c.why[s.Path] = why, why
 }
 
 // sift removes the clones from the result of a search, and notes where they are now.
@@ -59,13 +65,13 @@ func (c *clones) sift(searched []string, found map[ashlar.DiskID][]diskmgr.Sight
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, path := range searched {
-		delete(c.names, path)
+		delete(c.why, path)
 	}
 	for id, all := range found {
 		found[id] = slices.DeleteFunc(all, func(s diskmgr.Sighting) bool {
-			known := c.revisions[diskmgr.RevisionOf(s.Label)]
+			why, known := c.revisions[diskmgr.RevisionOf(s.Label)]
 			if known {
-				c.names[s.Path] = cmp.Or(s.Label.Name, id.String())
+				c.why[s.Path] = why
 			}
 			return known
 		})
@@ -79,35 +85,34 @@ func (c *clones) sift(searched []string, found map[ashlar.DiskID][]diskmgr.Sight
 func (c *clones) keepOnly(paths []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	maps.DeleteFunc(c.names, func(path, _ string) bool { return !slices.Contains(paths, path) })
+	maps.DeleteFunc(c.why, func(path, _ string) bool { return !slices.Contains(paths, path) })
 }
 
 func (c *clones) reports() (all []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, path := range slices.Sorted(maps.Keys(c.names)) {
-		all = append(all, fmt.Sprintf("%s: %s%s, and no second path to its drive", path, placehealth.CloneOf, c.names[path]))
+	for _, path := range slices.Sorted(maps.Keys(c.why)) {
+		all = append(all, path+": "+c.why[path])
 	}
 	return all
 }
 
-// choosePath returns where a disk without a slot is opened. That is at its newest label. If a clone has the same, a
-// path that the configuration names comes first, and then the drive that was in use last.
-func (d *disks) choosePath(all []diskmgr.Sighting, named map[string]bool) string {
+// choosePath returns where a disk without a slot is opened. That is at its newest label. If a clone has the same, the
+// drive that was in use last comes first, and then the order of the search, which begins with the named paths.
+func (d *disks) choosePath(all []diskmgr.Sighting) string {
 	var newest []string
 	for _, s := range all {
-		switch {
-		case diskmgr.RevisionOf(s.Label) != diskmgr.RevisionOf(all[0].Label):
-			d.clones.add(s)
-		case named[s.Path] == named[all[0].Path]:
+		if diskmgr.RevisionOf(s.Label) == diskmgr.RevisionOf(all[0].Label) {
 			newest = append(newest, s.Path)
+		} else {
+			d.clones.add(s)
 		}
 	}
-	var history diskfaults.History
-	if len(newest) == 1 || history.Load(d.faultsFile(all[0].Label.Disk)) != nil || history.Drive() == "" {
+	if len(newest) == 1 {
 		return newest[0]
 	}
-	return newest[max(0, slices.IndexFunc(newest, func(path string) bool { return d.identityOf(path) == history.Drive() }))]
+	last := d.lastDrive(all[0].Label.Disk)
+	return newest[max(0, slices.IndexFunc(newest, func(path string) bool { return d.isDrive(path, last) }))]
 }
 
 // slotOf returns the slot that has a disk or is opening it, or nil.
@@ -201,6 +206,12 @@ func (d *disks) identifyPath(ctx context.Context, s *slot, disk *diskmgr.Disk, o
 		return false
 	}
 	o.relation = relation
+	if relation == diskmgr.Clone && hasSerial(s.formerDrive) && d.isDrive(o.path, s.formerDrive) {
+		d.log.Error("a clone of the disk was opened while the original was absent", "disk", s.name, "path", s.path, "original", o.path)
+		d.clones.addBecause(diskmgr.Sighting{Label: l, Path: o.path}, fmt.Sprintf(
+			"it is the original, and may have pieces that are missing on %s, which was opened in its absence: %s", s.path, cloneOf(l)))
+		return false
+	}
 	if relation == diskmgr.Clone {
 		d.log.Warn("a clone of the disk is not used", "disk", s.name, "path", o.path)
 		d.clones.add(diskmgr.Sighting{Label: l, Path: o.path})
@@ -236,6 +247,10 @@ func (s *slot) releasePaths() {
 
 // nextPath returns where a closed disk is opened now, among the places of its label, or "" if it stays closed.
 func (s *slot) nextPath(found []diskmgr.Sighting, retry bool) string {
+	files := map[string]os.FileInfo{} // a link may have moved to another path of the drive
+	for _, f := range found {
+		files[f.Path], _ = timedpath.Stat(f.Path)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var paths []string // any other device with the label may be a clone, so it is the last choice
@@ -252,11 +267,57 @@ func (s *slot) nextPath(found []diskmgr.Sighting, retry bool) string {
 		return ""
 	}
 	next := paths[(here+1)%len(paths)] // a path may read the label and fail otherwise, so retries take turns
-	if next != s.path && s.requestsPendingLocked() {
+	if !os.SameFile(files[next], s.file) && s.requestsPendingLocked() {
 		s.reason = strings.TrimSuffix(s.reason, cannotFailOver) + cannotFailOver
 		return ""
 	}
 	return next
+}
+
+// takenMeanwhile reports whether another host has opened a disk that lost a path, and notes that. The disk's own
+// check could not read the label any more.
+func (s *slot) takenMeanwhile(l label.Label) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.drivePaths == nil || s.missed || l.OwnerEpoch <= max(s.triedEpoch, s.label.OwnerEpoch) {
+		return false
+	}
+	s.reason = fmt.Sprintf("host %v has opened it through another path", l.Host)
+	s.yieldToOwner()
+	return true
+}
+
+// yieldToOwner keeps a disk closed until the operator clears its fault. It is then taken back from any owner.
+func (s *slot) yieldToOwner() {
+	s.faults.SetOtherOwner()
+	s.retry, s.triedEpoch = retryTimer{}, math.MaxUint64
+}
+
+// writeElsewhere opens a disk that accepts no writes at its second path, in case the first is at fault. It does so
+// once in an outage, because each opening interrupts the reads.
+func (d *disks) writeElsewhere(ctx context.Context, s *slot) {
+	pending := func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.requestsPendingLocked()
+	}
+	s.mu.Lock()
+	first, others := s.path, slices.Clone(s.others)
+	s.mu.Unlock()
+	i := slices.IndexFunc(others, func(o otherPath) bool {
+		return o.relation == diskmgr.SecondPath || o.relation == diskmgr.Alike && d.isDrive(o.path, s.faults.Drive())
+	})
+	if i < 0 || s.triedOtherPath || pending() {
+		return
+	}
+	d.retire(s, s.reason)
+	if !pending() {
+		s.triedOtherPath = true
+		d.reopen(ctx, s, others[i].path)
+	}
+	if s.disk == nil {
+		d.reopen(ctx, s, first)
+	}
 }
 
 // cannotFailOver ends the reason of a disk whose drive could still get a write that was sent through the first path.

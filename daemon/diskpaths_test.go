@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -15,6 +16,8 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/diskmgr"
 	"ashlar/diskmgr/blockdev"
+	"ashlar/diskmgr/probe"
+	"ashlar/internal/diskstate"
 	placehealth "ashlar/placement/health"
 )
 
@@ -26,7 +29,9 @@ type dualPorted struct {
 	piece                *wire.Piece
 	drive                *os.File
 	faults               map[string]*atomic.Pointer[driveFault]
-	reads                atomic.Int64 // through the second path
+	reads                atomic.Int64            // through the second path
+	onRead               atomic.Pointer[func()]  // likewise
+	facts                map[string]probe.Device // nil: the drives have no serial numbers
 }
 
 // port serves a path from the drive's file.
@@ -37,6 +42,9 @@ type port struct {
 
 func (p port) ReadAt(b []byte, off int64) (int, error) {
 	p.h.reads.Add(1)
+	if f := p.h.onRead.Swap(nil); f != nil {
+		(*f)()
+	}
 	return p.h.drive.ReadAt(b, off)
 }
 
@@ -69,6 +77,11 @@ func (h *dualPorted) must(err error) {
 }
 
 func (h *dualPorted) start(paths ...string) {
+	h.t.Helper()
+	h.must(h.tryStart(paths...))
+}
+
+func (h *dualPorted) tryStart(paths ...string) error {
 	h.disks = h.again(h.t)
 	h.cfg.Disks = paths
 	h.machine.Device = func(path string, file blockdev.IO) blockdev.IO {
@@ -77,7 +90,22 @@ func (h *dualPorted) start(paths ...string) {
 		}
 		return faultyDrive{file, h.faults[path]}
 	}
-	h.must(openDisks(h.t.Context(), h.disks))
+	if h.facts != nil {
+		h.machine.Describe = func(path string) probe.Device {
+			device := h.facts[path]
+			device.Path = path
+			return device
+		}
+	}
+	return openDisks(h.t.Context(), h.disks)
+}
+
+// withSerials is a dualPorted whose drives have identities, and whose disk was in use at the first path.
+func withSerials(t *testing.T) *dualPorted {
+	h := newDualPorted(t)
+	h.facts = map[string]probe.Device{h.first: {Serial: "A", WWN: "1"}, h.second: {Serial: "A", WWN: "1"}, h.clone: {Serial: "B", WWN: "2"}}
+	h.start(h.first)
+	return h
 }
 
 func (h *dualPorted) makeClone() {
@@ -187,11 +215,13 @@ func TestAnotherOwnerKeepsADiskThatLosesAPath(t *testing.T) {
 	other, err := diskmgr.Open(h.clone, diskmgr.OpenOptions{Wrap: func(file blockdev.IO) blockdev.IO { return port{file, h} }})
 	h.must(err)
 	defer other.Close()
-	h.look()
 	h.cut(h.first)
 	h.look()
 	h.want("")
 	h.must(other.CheckOwner())
+	h.slots[0].retry.at = time.Now() // as when the operator clears the fault
+	h.look()
+	h.want(h.second)
 }
 
 func TestACloneIsNoSecondPath(t *testing.T) {
@@ -224,4 +254,108 @@ func TestTheReportOfACloneEndsWithIt(t *testing.T) {
 	h.must(os.Remove(h.clone))
 	h.look()
 	h.want(h.first)
+}
+
+func TestACloneWaitsUntilTheOriginalIsDetached(t *testing.T) {
+	t.Run("at a start", func(t *testing.T) {
+		h := withSerials(t)
+		h.close()
+		h.makeClone()
+		h.faults[h.first].Store(deadPath)
+		if err := h.tryStart(h.first, h.clone); err == nil || !strings.Contains(err.Error(), placehealth.CloneOf) {
+			t.Fatalf("the start: %v", err)
+		}
+		h.start(h.clone)
+		h.want(h.clone)
+	})
+	t.Run("during a rescue", func(t *testing.T) {
+		h := withSerials(t)
+		h.cut(h.first)
+		h.makeClone()
+		h.cfg.Disks = []string{h.first, h.clone}
+		h.look()
+		h.want("")
+		h.must(os.Remove(h.first))
+		delete(h.facts, h.first)
+		h.look()
+		h.want(h.clone)
+	})
+}
+
+func TestADriveMayGetAnotherIdentity(t *testing.T) {
+	h := withSerials(t)
+	h.must(blockdev.Create(h.clone, testDiskBytes, true)) // another drive, in its old enclosure
+	h.facts[h.first], h.facts[h.clone] = h.facts[h.clone], h.facts[h.first]
+	h.start(h.first, h.clone+"*")
+	h.want(h.first)
+}
+
+func TestALateOriginalIsNotCalledTheClone(t *testing.T) {
+	h := withSerials(t)
+	h.makeClone()
+	h.start(h.clone)
+	h.cfg.Disks = []string{h.clone, h.first}
+	h.look()
+	h.look()
+	if got := h.unused(); len(got) != 1 || !strings.HasPrefix(got[0], h.first+": it is the original") {
+		t.Errorf("it reports %q", got)
+	}
+}
+
+func TestTheDriveInUseLastComesBeforeANamedClone(t *testing.T) {
+	h := withSerials(t)
+	h.slots[0].faults.SetDrive("serial A") // as version 6 has recorded it
+	h.close()
+	h.makeClone()
+	h.start(h.clone, h.first+"*")
+	h.want(h.first)
+}
+
+func TestADriveIsNotOpenedWhileItsOtherPathIsBusy(t *testing.T) {
+	t.Parallel() // the rejection waits for the lock
+	h := withSerials(t)
+	h.close()
+	old, err := blockdev.Open(h.first)
+	h.must(err)
+	defer old.Close()
+	if err := h.tryStart(h.second, h.first); !ashlar.Is(err, ashlar.Busy) {
+		t.Fatalf("the start: %v", err)
+	}
+	h.must(old.Close())
+	h.start(h.second, h.first)
+	h.want(h.second)
+}
+
+func TestALinkThatHasMovedIsAnotherPath(t *testing.T) {
+	h := newDualPorted(t)
+	h.start(h.second)
+	s, hangs, end, ended := h.slots[0], make(chan struct{}), make(chan struct{}), make(chan error)
+	h.onRead.Store(new(func() { close(hangs); <-end }))
+	go func() { ended <- s.disk.CheckOwner() }()
+	<-hangs
+	found := []diskmgr.Sighting{{Label: s.label, Path: h.second}}
+	before := s.nextPath(found, true)
+	err := errors.Join(os.Remove(h.second), os.Symlink(h.first, h.second))
+	after := s.nextPath(found, true)
+	close(end)
+	h.must(errors.Join(err, <-ended))
+	if before != h.second || after != "" {
+		t.Errorf("while a request hangs, it opens %q, and %q once the link has moved", before, after)
+	}
+}
+
+func TestADiskLeavesAPathThatOnlyReads(t *testing.T) {
+	h := newDualPorted(t)
+	h.start(h.first, h.second)
+	h.look()
+	h.faults[h.first].Store(&driveFault{writesBelow: testDiskBytes, flushes: true, cause: unix.EIO})
+	s := h.slots[0]
+	s.disk.Fence("writes fail")
+	h.look()
+	if s.out != diskstate.ReadOnly {
+		t.Fatalf("it is %v", s.out)
+	}
+	s.retry.at = time.Now()
+	h.look()
+	h.want(h.second)
 }

@@ -131,6 +131,10 @@ type slot struct {
 	opens      ashlar.DiskID // while it is being opened
 	others     []otherPath
 	drivePaths []string // those that were shown to lead to its drive, as of its last closing
+	// These belong to the watcher.
+	formerDrive    string // the identity of the drive before the present one, if that has changed in this run
+	triedEpoch     uint64 // the owner epoch that the last opening may have written
+	triedOtherPath bool   // see writeElsewhere
 
 	file        os.FileInfo // what path led to at the last opening
 	setBackFrom uint64      // see segment.Log.SetBackFrom; 0 once it is reported
@@ -245,7 +249,7 @@ func (d *disks) openDevice(ctx context.Context, s *slot) (*diskmgr.Disk, error) 
 	opt.Limits, opt.MediaError, opt.ReadOnlyToo = d.limits(), s.noteMediaError, true
 	opt.Accept = func(l label.Label) error {
 		name = cmp.Or(l.Name, name) // a slot has a provisional name until its first opening ends
-		return d.accept(s, l)
+		return d.accept(ctx, s, l)
 	}
 	if d.cfg.FaultDir != "" {
 		opt.Wrap = s.fault.Wrap
@@ -277,7 +281,7 @@ func (d *disks) openDevice(ctx context.Context, s *slot) (*diskmgr.Disk, error) 
 }
 
 // accept checks the label of a disk that is being opened, before anything is written to it.
-func (d *disks) accept(s *slot, l label.Label) error {
+func (d *disks) accept(ctx context.Context, s *slot, l label.Label) error {
 	if s.id != (ashlar.DiskID{}) && l.Disk != s.id {
 		return ashlar.E("daemon: open disk", s.path, ashlar.Stale, fmt.Errorf("disk %v is there, not %v", l.Disk, s.id))
 	}
@@ -291,6 +295,13 @@ func (d *disks) accept(s *slot, l label.Label) error {
 	if diskmgr.InDirectory(s.path) {
 		return d.rejectOlderCopy(l)
 	}
+	if err := d.rejectClone(ctx, s, diskmgr.Sighting{Label: l, Path: s.path}); err != nil {
+		return err
+	}
+	if err := d.rejectBusyDrive(ctx, s.path, l.Disk); err != nil {
+		return err
+	}
+	s.triedEpoch = l.OwnerEpoch + 1
 	return nil
 }
 

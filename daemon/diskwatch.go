@@ -99,6 +99,7 @@ func (d *disks) updateMode(ctx context.Context, s *slot, disk *diskmgr.Disk, wal
 			s.sought-- // search at once
 		}
 	case newlyFenced && s.out == diskstate.Healthy:
+		s.triedOtherPath = false
 		switch {
 		case disk.OutOfSpace():
 			why = placehealth.NoSpaceBelow
@@ -115,6 +116,8 @@ func (d *disks) updateMode(ctx context.Context, s *slot, disk *diskmgr.Disk, wal
 			// After a lost flush, only a recovery of the log can say what the disk holds.
 			d.retire(s, s.reason)
 			d.reopen(ctx, s, s.path)
+		} else if state == diskhealth.Fenced && !disk.OutOfSpace() {
+			d.writeElsewhere(ctx, s)
 		}
 	}
 }

@@ -114,7 +114,7 @@ func (d *disks) findNew(ctx context.Context) (found []arrival) {
 	d.mu.Lock()
 	pending, count := slices.Clone(d.opening.arrivals), len(d.slots)
 	d.mu.Unlock()
-	paths, named, _ := diskmgr.PlacesInTime(d.patterns())
+	paths, _, _ := diskmgr.PlacesInTime(d.patterns())
 	d.clones.keepOnly(paths)
 	paths = slices.DeleteFunc(paths, func(path string) bool {
 		return d.taken(path) || d.isOpen(path) || slices.ContainsFunc(pending, func(a arrival) bool { return a.path == path })
@@ -129,7 +129,7 @@ func (d *disks) findNew(ctx context.Context) (found []arrival) {
 			continue
 		}
 		name := fmt.Sprintf("%s/d%02d", d.cfg.Name, count+len(pending)+len(found)+1)
-		s := &slot{name: name, path: d.choosePath(located[id], named)}
+		s := &slot{name: name, path: d.choosePath(located[id])}
 		s.addPaths(located[id])
 		found = append(found, arrival{id, s.path, s})
 	}

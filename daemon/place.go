@@ -29,7 +29,7 @@ func (d *disks) startSlots(ctx context.Context) (slots []*slot) {
 	paths, named, _ := diskmgr.PlacesInTime(d.patterns())
 	chosen, labelled := map[string][]diskmgr.Sighting{}, map[string]bool{}
 	for _, all := range d.locateAtStart(ctx, paths) {
-		chosen[d.choosePath(all, named)] = all
+		chosen[d.choosePath(all)] = all
 		for _, s := range all {
 			labelled[s.Path] = true
 		}
@@ -97,8 +97,11 @@ func (d *disks) seek(ctx context.Context, s *slot, n int) {
 	}
 	paths, _, _ := diskmgr.PlacesInTime(d.patterns())
 	paths = slices.DeleteFunc(paths, d.isOpen)
-	if found := d.locate(ctx, paths)[id]; found == nil {
+	found := d.withoutClones(ctx, s, d.locate(ctx, paths)[id])
+	if len(found) == 0 {
 		s.missed = true
+	} else if s.takenMeanwhile(found[0].Label) {
+		d.log.Error("the disk has another owner", "disk", s.name, "path", found[0].Path)
 	} else if at := s.nextPath(found, retry); at != "" {
 		d.reopen(ctx, s, at)
 	}
