@@ -8,6 +8,10 @@
 // A request in flight has its own reference to its file. So the drive that hangs stays locked until the dead
 // process's last write has ended, and never has two writers.
 //
+// That holds for flock and O_EXCL on the file that is written. A lock on another file, such as Pebble's, ends at
+// once. If the state directory's own volume hangs, system calls that have begun there can end after a successor has
+// taken that lock. The dead process begins no further ones.
+//
 // The package knows no disks. `ashlar daemon` calls it. It cannot help if both processes are killed.
 package fdrelease
 

@@ -37,7 +37,7 @@ func main() {
 	if args := asMinIO(os.Args); args != nil {
 		err = runAsMinIO(ctx, args)
 	} else {
-		err = root().ExecuteContext(ctx)
+		err = asProcess(root()).ExecuteContext(ctx)
 	}
 	stop()
 	os.Exit(exitCode(err))

@@ -15,7 +15,6 @@ import (
 	"ashlar"
 	"ashlar/daemon"
 	"ashlar/daemon/meta"
-	"ashlar/internal/fdrelease"
 	"ashlar/placement"
 	"ashlar/s3gw"
 	"ashlar/s3gw/store"
@@ -31,8 +30,8 @@ import (
 func daemonCommand() *cobra.Command {
 	var cmd *cobra.Command
 	cmd = serviceCommand("daemon", "Run the daemon of a host, which stores pieces and metadata", func(ctx context.Context, cfg daemon.Config, log *slog.Logger) error {
-		if err := fdrelease.AtDeath(); err != nil {
-			log.Warn("if the daemon is killed while a drive hangs, the next one cannot start until that drive responds", "error", err)
+		if isProcess(cmd) {
+			releaseAtDeath(log)
 		}
 		return runDaemon(ctx, cfg, drives.FollowDisks(flagValue(cmd, "config"), cfg.Disks), log)
 	})
