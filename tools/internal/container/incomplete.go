@@ -8,19 +8,17 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"ashlar"
-	"ashlar/daemon"
 	"ashlar/internal/secrets"
-	"ashlar/placement"
 	"ashlar/placement/pki"
 	"ashlar/placement/wire"
 	"ashlar/tools/internal/setup"
-	"ashlar/tools/settings"
 )
 
 // isCutOff reports whether an error of ReadRecord is about the file's content.
@@ -29,31 +27,19 @@ func isCutOff(err error) bool {
 	return malformed || errors.Is(err, secrets.ErrDamaged)
 }
 
-// damagedConfig returns a configuration file that a recovery needs and cannot use, or "". A start writes
-// daemon.toml if that is missing.
-func (c *container) damagedConfig() string {
-	var member placement.Config
-	var host daemon.Config
-	memberFile, hostFile := c.ConfigPath("placement.toml"), c.ConfigPath("daemon.toml")
-	if _, err := settings.Read(memberFile, &member); err != nil || member.Dir == "" {
-		return memberFile
-	}
-	if _, err := settings.Read(hostFile, &host); setup.Exists(hostFile) && (err != nil || host.Dir == "") {
-		return hostFile
-	}
-	return ""
-}
-
 // lostPart returns what the record's store lacks, so that a recovery must begin as on an empty volume, or "".
-func (c *container) lostPart() string {
+func (c *container) lostPart(lostConfigs []setup.Service) string {
 	dir := c.StatePath(setup.DaemonService.Name)
+	entries, err := os.ReadDir(dir)
 	switch {
 	case c.Record.Unwritten != nil: // its files are yet to be written
 		return ""
-	case c.CheckState("") != nil || !setup.Exists(dir):
+	case errors.Is(err, fs.ErrNotExist), err == nil && len(entries) == 0:
+		return dir
+	case err == nil && !slices.Contains(lostConfigs, setup.DaemonService) && c.CheckState("") != nil:
 		return dir
 	}
-	return c.damagedConfig()
+	return ""
 }
 
 // setVolumeAside moves the configuration and the state of the services into new folders. The keyring and the

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"ashlar"
+	"ashlar/daemon"
 	"ashlar/diskmgr"
 	"ashlar/internal/secrets"
 	"ashlar/placement"
@@ -23,7 +24,7 @@ type RecoverSteps struct {
 	// Problem is told what has happened.
 	Problem func(string)
 	// CheckFiles is called when the volume is held, and before any service starts.
-	CheckFiles func() error
+	CheckFiles func(daemon.Config, placement.Config) error
 	// Preview is set for a dry run. If the volume has no placement member to start, it replaces Rebuild.
 	// The keyring is nil unless it comes from KeyringFile or from the disks.
 	Preview func(ctx context.Context, disks []string, keyring []byte) error
@@ -64,8 +65,11 @@ func (c *container) recover(ctx context.Context, steps RecoverSteps, memberDamag
 
 // prepareRecovery writes the files that the services need, unless it ends a dry run with its preview.
 func (c *container) prepareRecovery(ctx context.Context, steps RecoverSteps, memberDamaged bool) (previewed bool, err error) {
-	// CheckFiles reads the configuration. A damaged one is set aside together with the state.
-	if err := steps.CheckFiles(); err != nil && (c.env.cluster != nil || c.damagedConfig() == "") {
+	host, member, lostConfigs, err := c.readConfigs()
+	if err != nil {
+		return false, err
+	}
+	if err := steps.CheckFiles(host, member); err != nil {
 		return false, err
 	}
 	if c.env.cluster != nil {
@@ -75,7 +79,7 @@ func (c *container) prepareRecovery(ctx context.Context, steps RecoverSteps, mem
 	if err != nil {
 		return false, err
 	}
-	prepare, err := c.diagnose(ctx, steps.Problem, memberDamaged)
+	prepare, err := c.diagnose(ctx, steps.Problem, lostConfigs, memberDamaged)
 	if err != nil {
 		return false, err
 	}
@@ -118,7 +122,7 @@ func readKeyringFlag(path string) ([]byte, error) {
 }
 
 // diagnose returns the steps that the volume needs before a placement member can start on it.
-func (c *container) diagnose(ctx context.Context, problem func(string), memberDamaged bool) (steps []func(context.Context) error, err error) {
+func (c *container) diagnose(ctx context.Context, problem func(string), lostConfigs []setup.Service, memberDamaged bool) (steps []func(context.Context) error, err error) {
 	if c.Record == nil {
 		problem("The volume has no configuration of a store.")
 		return append(steps, c.agreeToRecover), nil
@@ -127,7 +131,7 @@ func (c *container) diagnose(ctx context.Context, problem func(string), memberDa
 	if restoring != nil && !restoring.Declined {
 		return nil, errRestoring
 	}
-	if path := c.lostPart(); path != "" {
+	if path := c.lostPart(lostConfigs); path != "" {
 		problem(path + " is missing or damaged.")
 		c.Record = nil
 		return append(steps, c.agreeToRecover), nil
@@ -139,6 +143,12 @@ func (c *container) diagnose(ctx context.Context, problem func(string), memberDa
 	if err != nil {
 		return nil, err
 	}
+	for _, s := range lostConfigs {
+		if c.Record.Unwritten == nil {
+			problem(c.ConfigPath(s.Name+".toml") + " is missing or cut off.")
+			steps = append(steps, c.rewriteConfig(s))
+		}
+	}
 	if restoring != nil {
 		problem("A restore was declined after it had replaced the placement quorum.")
 		return append(steps, c.setMemberAside), nil
@@ -147,7 +157,7 @@ func (c *container) diagnose(ctx context.Context, problem func(string), memberDa
 		problem("The directory of the placement member is missing or damaged.")
 		return append(steps, c.setMemberAside), nil
 	}
-	return nil, nil
+	return steps, nil
 }
 
 func (c *container) hasMember() bool {

@@ -119,6 +119,11 @@ func (r *Recovery) returnToArchive() error {
 	if err := errors.Join(readIfThere("daemon", &host), readIfThere("placement", &member)); err != nil {
 		return err
 	}
+	return r.returnConfigured(host, member)
+}
+
+// returnConfigured is returnToArchive for a configuration that was read already.
+func (r *Recovery) returnConfigured(host daemon.Config, member placement.Config) error {
 	r.onDevices = onlyDevices(host.Disks)
 	return r.returnDirs(slices.DeleteFunc([]string{host.Dir, member.Dir}, func(dir string) bool { return dir == "" }))
 }
@@ -178,7 +183,7 @@ func (r *Recovery) OfContainer(ctx context.Context, c *container.Container) (rep
 	if running != nil {
 		return r.inRunning(ctx, running)
 	}
-	steps := container.RecoverSteps{KeyringFile: r.KeyringFile, Problem: r.Problem, CheckFiles: r.returnToArchive}
+	steps := container.RecoverSteps{KeyringFile: r.KeyringFile, Problem: r.Problem, CheckFiles: r.returnConfigured}
 	steps.Rebuild = func(ctx context.Context, startDaemon func() error) (err error) {
 		r.startDaemon, r.OwnsHosts, r.Stopped = startDaemon, true, true
 		report, err = r.ofCluster(ctx)
