@@ -71,3 +71,15 @@ func TestTheUnitHasTheLimitThatAStopExtends(t *testing.T) {
 		t.Errorf("the unit lacks %q: %v", want, err)
 	}
 }
+
+func TestAStopThatHangsIsNotExtendedForEver(t *testing.T) {
+	clocktest.WithFakeClock(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		began, limit := time.Now(), time.Duration(0)
+		keepExtending(ctx, func() { limit = time.Since(began) + stopGrace })
+		if limit <= abandonAfter+closeWait || limit > 30*time.Second {
+			t.Errorf("systemd kills the daemon after %v", limit)
+		}
+	})
+}

@@ -14,6 +14,9 @@ import (
 // limit is only stopGrace, and a daemon that is still stopping asks for more every extendEvery.
 const stopGrace, extendEvery = 3 * time.Second, 500 * time.Millisecond
 
+// extendFor is longer than any stop that makes progress. systemd then kills one that hangs.
+const extendFor = abandonAfter + closeWait
+
 // manager keeps systemd informed about the process, in which one host may follow another.
 type manager struct {
 	log      *slog.Logger
@@ -33,13 +36,11 @@ func (m *manager) show(status string) {
 	})
 }
 
-// follow extends systemd's limit from the end of ctx until the returned function is called, as the process ends.
+// follow extends systemd's limit for extendFor from the end of ctx, or until the returned function is called.
 func (m *manager) follow(ctx context.Context) (end func()) {
 	running, cancel := context.WithCancel(context.Background())
 	forget := context.AfterFunc(ctx, func() {
-		for ; running.Err() == nil; _ = ashlar.Sleep(running, extendEvery) {
-			notify.Extend(m.log, stopGrace)
-		}
+		keepExtending(running, func() { notify.Extend(m.log, stopGrace) })
 	})
 	return func() {
 		forget()
@@ -47,5 +48,13 @@ func (m *manager) follow(ctx context.Context) (end func()) {
 		if m.stopping != nil {
 			m.stopping()
 		}
+	}
+}
+
+func keepExtending(ctx context.Context, extend func()) {
+	ctx, cancel := context.WithTimeout(ctx, extendFor)
+	defer cancel()
+	for ; ctx.Err() == nil; _ = ashlar.Sleep(ctx, extendEvery) {
+		extend()
 	}
 }
