@@ -325,6 +325,8 @@ type DiskFacts struct {
 	Errors    DiskErrors
 	// NotDrained says why a failing disk cannot be emptied automatically.
 	NotDrained string
+	// RepairsWait: the repair queue of its host, which gets its damaged pieces, has long not been empty.
+	RepairsWait bool
 }
 
 // Member is one placement member.

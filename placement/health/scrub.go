@@ -175,15 +175,13 @@ func (r *raiser) scrubs() {
 }
 
 // unrepaired raises the full disks with damaged pieces. A repair writes the new piece before the damaged one is
-// freed. The scrub learns late of a repair or deletion, so its count alone is no evidence.
+// freed. The scrub learns late of a repair or deletion, so its count alone is no evidence. Neither is
+// another host's repair, or a brief one.
 func (r *raiser) unrepaired() {
-	if r.f.RepairPieces == 0 {
-		return
-	}
 	stalled := 0
 	for i, d := range r.m.Disks {
 		facts := r.f.Disks[topology.DiskNum(i)]
-		if facts.Scrub.Waiting == 0 || !facts.Room.full() || d.Drain || !r.m.Live(topology.DiskNum(i)) {
+		if facts.Scrub.Waiting == 0 || !facts.RepairsWait || !facts.Room.full() || d.Drain || !r.m.Live(topology.DiskNum(i)) {
 			continue
 		}
 		if stalled++; stalled <= r.linesMax {

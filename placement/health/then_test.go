@@ -68,8 +68,8 @@ func TestDamageOnAFullDiskIsReported(t *testing.T) {
 		want            bool
 	}{{0, 3, 3, true}, {5, 3, 3, false}, {0, 0, 3, false}, {0, 3, 0, false}} {
 		m, f := cluster(t, 3, 2, 4, ashlar.Code{K: 4, M: 2}), facts("p2")
-		f.RepairPieces = c.queued
-		f.Disks = map[topology.DiskNum]DiskFacts{0: {Room: DiskRoom{Segments: c.free, SegmentBytes: 1 << 26}, Scrub: DiskScrub{Waiting: c.damaged}}}
+		f.RepairPieces = c.queued + 1 // another host has one
+		f.Disks = map[topology.DiskNum]DiskFacts{0: {Room: DiskRoom{Segments: c.free, SegmentBytes: 1 << 26}, Scrub: DiskScrub{Waiting: c.damaged}, RepairsWait: c.queued > 0}}
 		st := Judge(m, f)
 		named := func(code Code) bool {
 			return code.Code == RepairStalled && code.Subject == m.Disks[0].Name && strings.Contains(code.Summary, "3 damaged pieces")

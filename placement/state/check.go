@@ -293,6 +293,11 @@ func (s *Machine) repairsAreRoutine(mem *heard) bool {
 	return mem.survives == nil || mem.at.Sub(mem.repairingSince) < routineRepairMax && mem.repairingSince.Sub(s.faulted) > routineRepairMax
 }
 
+// repairsWait reports whether a host has had pieces queued for longer than routine repairs take.
+func (mem *heard) repairsWait() bool {
+	return mem != nil && mem.repairPieces > 0 && mem.at.Sub(mem.repairingSince) >= routineRepairMax
+}
+
 // repairFacts adds what waits for repair and what cannot be read. Only hosts that are up
 // count, and a stripe that several of them report counts once.
 func (s *Machine) repairFacts(f *health.Facts) {

@@ -362,3 +362,24 @@ func TestTheStatusWaitsForWritesThatWereInFlightDuringARestore(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyALastingQueueOfItsOwnHostKeepsADisksRepairsWaiting(t *testing.T) {
+	c := newCheckingCrew(t)
+	for _, step := range []struct {
+		queued uint64
+		lasts  time.Duration
+		want   bool
+	}{{1, time.Second, false}, {1, routineRepairMax + time.Second, true}, {0, time.Second, false}, {1, time.Second, false}} {
+		c.beats[2].RepairPieces, c.beats[2].RepairSurvives = step.queued, nil
+		if step.queued > 0 {
+			c.beats[2].RepairSurvives = &health.Survival{Disks: 1}
+		}
+		c.pass(step.lasts)
+		facts := c.s.Facts()
+		for n, d := range c.m().Disks {
+			if got := facts.Disks[topology.DiskNum(n)].RepairsWait; got != (step.want && d.Host == c.m().Hosts[2].ID) {
+				t.Errorf("%+v: the repairs of %s wait: %v", step, d.Name, got)
+			}
+		}
+	}
+}

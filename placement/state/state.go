@@ -542,7 +542,8 @@ func (s *Machine) Facts() health.Facts {
 				r.Displaced = health.Displaced{} // nothing was displaced before the drain
 			}
 			f.Disks[topology.DiskNum(i)] = health.DiskFacts{UsedBytes: r.Used, Pieces: r.Pieces, Content: r.Content, Room: r.Room, Reason: r.Reason, Scrub: r.Scrub, Smart: r.Smart, Latency: r.Latency, Drive: r.Drive, Lost: r.Lost,
-				Displaced: r.Displaced, Absent: r.Failed && r.Reason == notSeen, Condition: r.Condition, Errors: r.Errors, NotDrained: s.failing.disks[d.ID].why}
+				Displaced: r.Displaced, Absent: r.Failed && r.Reason == notSeen, Condition: r.Condition, Errors: r.Errors, NotDrained: s.failing.disks[d.ID].why,
+				RepairsWait: s.heard[d.Host].repairsWait()}
 		}
 	}
 	s.repairFacts(&f)
