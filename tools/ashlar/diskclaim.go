@@ -105,7 +105,8 @@ The command asks first if the old disk is healthy, if a smaller drive costs usab
 if it has itself chosen a directory, or a drive outside "disks". It also asks if it has chosen a
 removable drive. With --yes, you must name the DEVICE if the old disk is healthy, or if the command
 would make such a choice. A drive that cannot hold its share of the data is rejected, and one with
-any content needs --accept-erasure.
+any content needs --accept-erasure. While data is unreadable, the command warns, and asks only at a
+terminal.
 
 Leave an old drive that still responds plugged in. It is renamed to "DISK (replaced)", and its data
 is copied. It serves reads until "ashlar status" says that it is safe to pull.`,

@@ -9,6 +9,7 @@ import (
 	"ashlar/daemon"
 	"ashlar/diskmgr"
 	"ashlar/tools/internal/cli/exit"
+	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/disks/drives"
 )
 
@@ -22,7 +23,7 @@ func configFlag(cmd *cobra.Command) *string {
 func unconfiguredHost(cmd *cobra.Command) drives.Host {
 	in, out := bufio.NewReader(cmd.InOrStdin()), cmd.OutOrStdout()
 	yes := saidYes(cmd)
-	return drives.Host{Unattended: yes, Out: rewordingWriter{out}, Progress: progress(cmd), Confirm: func(question string) error {
+	return drives.Host{Unattended: yes, AtTerminal: ui.IsTerminal(cmd.InOrStdin()), Out: rewordingWriter{out}, Progress: progress(cmd), Confirm: func(question string) error {
 		if yes {
 			_, err := fmt.Fprintln(out, question, "Yes.")
 			return err

@@ -33,6 +33,8 @@ type Host struct {
 	Confirm func(question string) error
 	// Unattended says that Confirm agrees without showing the question to anybody first.
 	Unattended bool
+	// AtTerminal says that a person can answer. Otherwise a question stops a script that lacks --yes.
+	AtTerminal bool
 	// Wrap, if set, replaces the I/O of the devices that are grown, released or tested. It is for simulations.
 	Wrap func(blockdev.IO) blockdev.IO
 

@@ -113,11 +113,11 @@ func (c *Claim) claimSuccessor(ctx context.Context, q Cluster, hosts []health.Ho
 	if healthy {
 		fmt.Fprintf(c.Out, "%s is healthy. It stays in service until its data is copied.\n", name)
 	}
-	unreadable, err := c.warnIfUnreadable(ctx, q, name)
+	asks, err := c.warnIfUnreadable(ctx, q, name)
 	if err != nil {
 		return ashlar.DiskID{}, err
 	}
-	if costsCapacity || healthy || drive.guessed || unreadable {
+	if costsCapacity || healthy || drive.guessed || asks {
 		if err := c.Confirm(fmt.Sprintf("Replace %s with %s?", name, describe(drive.Device))); err != nil {
 			return ashlar.DiskID{}, err
 		}
@@ -125,15 +125,16 @@ func (c *Claim) claimSuccessor(ctx context.Context, q Cluster, hosts []health.Ho
 	return c.claim(ctx, q, path, name)
 }
 
-// warnIfUnreadable reports whether data is unreadable. The old drive may then have the pieces that are missing.
-func (c *Claim) warnIfUnreadable(ctx context.Context, q Cluster, name string) (bool, error) {
+// warnIfUnreadable warns that the old drive may have missing pieces. It asks only a person, because a script
+// follows the advice of `ashlar recover` with this command.
+func (c *Claim) warnIfUnreadable(ctx context.Context, q Cluster, name string) (asks bool, err error) {
 	st, err := q.Status(ctx)
 	if err != nil || st.UnreadableStripes == 0 && st.Worst.Unreadable == 0 {
 		return false, err
 	}
 	fmt.Fprintf(c.Out, "Warning: some data is unreadable, and %s may have the missing pieces. "+
 		"Bring it back if you can. Replace it only if it is destroyed, and keep the old drive.\n", name)
-	return true, nil
+	return c.AtTerminal, nil
 }
 
 // fill waits for the daemon to use a new disk, and gives that its share of the data.
