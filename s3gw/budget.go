@@ -89,19 +89,24 @@ func (c *call) owner() fairshare.Client {
 	return fairshare.Client{Account: c.who.Account.Canonical, User: c.payer()}
 }
 
-// reserve replaces what the request holds by requestBytes and that many more, and waits for them.
+// reserve replaces what the request holds by requestBytes and that many more, and waits for them and for its pace.
 func (c *call) reserve(bytes int64) (err error) {
 	if c.bulk != nil { // its envelope has reserved for it
-		return nil
+		return c.spendOnRequest()
 	}
 	owner := c.owner()
-	connectionOf(c.ctx).Use(owner)
+	connectionShare(c.ctx).Use(owner)
 	c.memory.Release()
 	c.memory, err = c.s.memory.Take(c.ctx, owner, requestBytes+bytes)
 	if errors.Is(err, fairshare.ErrBusy) {
 		return c.memoryUsedUp()
+	} else if err != nil {
+		return err
 	}
-	return err
+	if err = c.spendOnRequest(); err != nil {
+		return err
+	}
+	return c.spendOnText(bytes)
 }
 
 // reserveForRoute comes after authorization and the rates, so that a request that waits or is denied holds little.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"math"
 	"net/http"
 	"net/url"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"ashlar/internal/fairshare"
 	"ashlar/s3gw/bulk"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
@@ -23,11 +25,17 @@ import (
 
 const (
 	opBulkWrite = "BulkWrite"
-	// bulksAtOnce requests are served at a time, each with bulkWritesAtOnce objects in flight.
+	// bulksAtOnce requests of one client are served at a time, each with bulkWritesAtOnce objects in flight.
 	// Together they fit the pipelined connection to a host, which carries 512 calls.
 	bulksAtOnce      = 3
 	bulkWritesAtOnce = 160
 )
+
+// newBulkBudget has room for one more, so that a paced client does not hold up the bulk writes of others.
+// Only the memory for requests bounds its queue.
+func newBulkBudget() *fairshare.Budget {
+	return fairshare.New((bulksAtOnce+1)*bulkWritesAtOnce, math.MaxInt32, math.MaxInt64)
+}
 
 var (
 	// envelopeHeaders describe the request to policies, so an object cannot have its own.
@@ -67,10 +75,11 @@ func (c *call) writeAll() ([]bulk.Result, error) {
 	if _, err := body.ReadFrom(c.body); err != nil {
 		return nil, err
 	}
-	if err := c.s.bulks.Acquire(c.ctx, 1); err != nil {
+	turn, err := c.s.bulks.Take(c.ctx, c.owner(), bulkWritesAtOnce)
+	if err != nil {
 		return nil, err
 	}
-	defer c.s.bulks.Release(1)
+	defer turn.Release()
 	objects, err := bulk.Parse(body.Bytes())
 	if err != nil {
 		return nil, s3.E(s3.InvalidRequest, "The bulk write is invalid: "+err.Error()+".")

@@ -71,6 +71,7 @@ type call struct {
 	waited   time.Duration   // for its turn in the limits
 	prepaid  bool            // its bytes were charged as those of an archive
 	memory   *fairshare.Hold // nil until reserve, and for an object of a bulk write
+	costs    costs
 
 	doc   *document // the body as a document, once it was read
 	known map[s3.Bucket]*access
@@ -97,7 +98,7 @@ type call struct {
 
 	rec        *wire.Recorder // of the request's steps; nil unless somebody watches
 	authorized time.Time      // it was known that the request may be served; with rec
-	sending    time.Duration  // the client was waited for to take the body; with rec
+	sending    time.Duration  // the client was waited for to take the body
 }
 
 // parseTarget sets the bucket and the key of the call.
@@ -247,8 +248,9 @@ func (c *call) sendDocument(status int, contentType string, doc []byte) {
 	if c.r.Method != http.MethodHead {
 		c.memory.Shrink(requestBytes + int64(cap(doc))) // the client may take its time
 		c.charge(len(doc))                              // its next request waits
-		n, _ := c.w.Write(doc)                          // a client that left is seen by the server
-		c.bytesOut += int64(n)
+		began := time.Now()
+		n, _ := c.w.Write(doc) // a client that left is seen by the server
+		c.bytesOut, c.sending = c.bytesOut+int64(n), c.sending+time.Since(began)
 	}
 }
 
@@ -278,7 +280,8 @@ func (c *call) fail(err error) {
 		c.writeHead(http.StatusNotModified)
 		return
 	}
-	clear(c.w.Header()) // an object's headers say nothing about an error
+	_ = c.spendOnRequest() // a client that left is seen by the server
+	clear(c.w.Header())    // an object's headers say nothing about an error
 	c.identify()
 	c.setCORS()
 	c.nameCluster()
@@ -350,6 +353,7 @@ func (c *call) finish() {
 	}
 	took := time.Since(c.started)
 	s.metrics.Observe(op, code, took)
+	c.observe(took)
 	status := c.status
 	if c.cut || !c.wrote {
 		status = http.StatusInternalServerError

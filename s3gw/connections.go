@@ -3,6 +3,7 @@ package s3gw
 import (
 	"context"
 	"net"
+	"sync/atomic"
 
 	"ashlar"
 	"ashlar/internal/fairshare"
@@ -26,7 +27,10 @@ type budgetedListener struct {
 
 type budgetedConn struct {
 	net.Conn
-	share *fairshare.Connection
+	stranger fairshare.Client // its client before a request
+	share    *fairshare.Connection
+	// handshakePayer is set until a request takes over the cost of the handshake.
+	handshakePayer atomic.Pointer[fairshare.Client]
 	// open ends with the connection. net/http notices that only when it reads, so a request that
 	// waits would keep its memory.
 	open context.Context
@@ -39,9 +43,9 @@ func (l budgetedListener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	address, _, _ := net.SplitHostPort(conn.RemoteAddr().String()) // connections without one are one client
-	c := &budgetedConn{Conn: conn}
+	c := &budgetedConn{Conn: conn, stranger: fairshare.Client{Account: connecting, User: address}}
 	c.open, c.end = context.WithCancel(context.Background())
-	c.share = l.budget.Add(fairshare.Client{Account: connecting, User: address}, func() { c.end(); conn.Close() })
+	c.share = l.budget.Add(c.stranger, func() { c.end(); conn.Close() })
 	return c, nil
 }
 
@@ -68,11 +72,19 @@ func connContext(server context.Context, conn net.Conn) context.Context {
 	c := budgeted(conn)
 	ctx, end := context.WithCancel(server)
 	context.AfterFunc(c.open, end)
-	return context.WithValue(tlsgather.ConnContext(ctx, conn), connectionKey{}, c.share)
+	return context.WithValue(tlsgather.ConnContext(ctx, conn), connectionKey{}, c)
 }
 
 // connectionOf returns nil for a request that did not come through Serve.
-func connectionOf(request context.Context) *fairshare.Connection {
-	c, _ := request.Value(connectionKey{}).(*fairshare.Connection)
+func connectionOf(request context.Context) *budgetedConn {
+	c, _ := request.Value(connectionKey{}).(*budgetedConn)
 	return c
+}
+
+// connectionShare is nil, and so does nothing, without a connection.
+func connectionShare(request context.Context) *fairshare.Connection {
+	if c := connectionOf(request); c != nil {
+		return c.share
+	}
+	return nil
 }

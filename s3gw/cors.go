@@ -101,6 +101,9 @@ func (c *call) varyByOrigin() {
 // origin. It is the one thing that nobody signs: it reads the CORS rules of the
 // bucket and nothing else, and says the same for a bucket that does not exist.
 func (c *call) preflight() error {
+	if err := c.spendOnRequest(); err != nil {
+		return err
+	}
 	if err := c.parseTarget(); err != nil {
 		return err
 	}

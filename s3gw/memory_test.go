@@ -446,6 +446,11 @@ func (m *memory) CopyObject(_ context.Context, req *store.CopyRequest) (store.Ob
 	if req.Source.Bucket == req.Put.Bucket && req.Source.Key == req.Put.Key && !req.Replace && !req.Classed && req.Put.WebsiteRedirect == "" {
 		return store.Object{}, store.ErrCopyUnchanged
 	}
+	if req.Through != nil {
+		if _, err := io.Copy(io.Discard, req.Through(io.NopCloser(bytes.NewReader(src.data)))); err != nil {
+			return store.Object{}, err
+		}
+	}
 	put := req.Put
 	tags := put.Tags
 	if !req.Replace {

@@ -30,10 +30,11 @@ func putArchive(c *call) error {
 	if _, err := io.Copy(io.Discard, c.body); err != nil { // its end verifies it
 		return err
 	}
-	if err := c.s.bulks.Acquire(c.ctx, 1); err != nil {
+	turn, err := c.s.bulks.Take(c.ctx, c.owner(), bulkWritesAtOnce)
+	if err != nil {
 		return err
 	}
-	defer c.s.bulks.Release(1)
+	defer turn.Release()
 	if err := c.writeEntries(objects); err != nil {
 		return err
 	}

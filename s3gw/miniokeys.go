@@ -122,7 +122,7 @@ func (c *call) resolveDeleteKeys(sent []s3.DeleteKey) (resolved []s3.DeleteKey, 
 		return sent, failures
 	}
 	resolved = slices.Clone(sent)
-	each(len(sent), deletesAtOnce, func(i int) {
+	c.eachCharged(len(sent), deletesAtOnce, func(i int) {
 		if key, malformed := s3.ParseKey(sent[i].Key); malformed == nil { // the deletion reports that
 			key, failures[i] = c.resolveKey(c.bucket, key, c.hasVersions)
 			resolved[i].Key = string(key)

@@ -113,7 +113,7 @@ func (p *purge) visitPrefix(prefix string, exact bool, do func(*call, *store.Obj
 		}
 		versions := slices.DeleteFunc(page.Objects, func(o store.Object) bool { return exact && o.Key != prefix })
 		failures := make([]error, len(versions))
-		each(len(versions), deletesAtOnce, func(i int) { failures[i] = do(c, &versions[i]) })
+		c.eachCharged(len(versions), deletesAtOnce, func(i int) { failures[i] = do(c, &versions[i]) })
 		if err := cmp.Or(failures...); err != nil || !page.Truncated || exact && page.LastKey != prefix {
 			return err
 		}

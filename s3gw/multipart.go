@@ -193,7 +193,7 @@ func uploadPartCopy(c *call) error {
 		}
 	}
 	defer from.Close()
-	body := copybody.New(from, rng.Length, s3.AlgorithmOf(u.ChecksumAlgorithm))
+	body := copybody.New(c.governed(from), rng.Length, s3.AlgorithmOf(u.ChecksumAlgorithm))
 	p, err := c.backend().PutPartWith(c.ctx, string(c.bucket), string(c.key), id, number, customer, body)
 	if err != nil {
 		return c.withKey(err)

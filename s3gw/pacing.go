@@ -65,12 +65,15 @@ func (c *call) charge(bytes int) (wait time.Duration) {
 	return wait
 }
 
-// pace charges bytes and waits for them, unless they came in a bulk write.
+// pace charges bytes and waits for them. Those of a bulk write do not wait for a rate.
 func (c *call) pace(bytes int) error {
 	if wait := c.charge(bytes); wait > 0 && c.bulk == nil {
-		return c.s.sleep(c.r.Context(), wait)
+		c.costs.waited.Add(int64(wait))
+		if err := c.s.sleep(c.r.Context(), wait); err != nil {
+			return err
+		}
 	}
-	return nil
+	return c.spendOnBytes(bytes)
 }
 
 // receive returns the request's body as it arrives. Waiting for a rate does not count as the client's slowness.

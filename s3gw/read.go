@@ -381,9 +381,7 @@ func (a *answerBody) Write(p []byte) (int, error) {
 		begin := time.Now()
 		c.extendWrite(begin)
 		n, err := c.s.gathers.Write(c.r.Context(), c.w, p[sent:sent+step], whole)
-		if c.rec != nil {
-			c.sending += time.Since(begin)
-		}
+		c.sending += time.Since(begin)
 		sent += n
 		a.left -= uint64(n)
 		c.bytesOut += int64(n)

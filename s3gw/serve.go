@@ -127,7 +127,7 @@ func (s *Server) Serve(ctx context.Context, listeners ...Door) error {
 		ln := s.proxies.Listen(budgetedListener{d, connections}, s.limits.HeaderTimeout)
 		ln = tlsgather.Listener{Listener: ln}
 		if d.TLS != nil {
-			ln = tls.NewListener(ln, d.TLS)
+			ln = tls.NewListener(ln, s.withChargedHandshakes(d.TLS))
 		}
 		go func() { done <- srv.Serve(ln) }() // ends by Shutdown or Close below
 	}

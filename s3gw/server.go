@@ -38,7 +38,7 @@
 //	               console.go, signon.go, backend.go (what the store must do),
 //	               workers.go (connects the background work)
 //	request path   server.go, call.go, routes.go, body.go, unreadbody.go (of a rejected request), form.go,
-//	               presigned.go, budget.go, rates.go, pacing.go, answers.go (other stores' responses),
+//	               presigned.go, budget.go, costs.go, rates.go, pacing.go, answers.go (other stores' responses),
 //	               jsonlines.go (streamed responses), views.go (the store as one request changes it),
 //	               released.go (the same for a Backend of another module)
 //	authorization  authorize.go, access.go, conditions.go, grants.go, disclosure.go (what a denial covers),
@@ -80,7 +80,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
 	"ashlar"
@@ -95,6 +94,7 @@ import (
 	"ashlar/s3gw/internal/audit/auditlog"
 	"ashlar/s3gw/internal/auth/signon"
 	"ashlar/s3gw/internal/https/tlsgather"
+	"ashlar/s3gw/internal/limits/governor"
 	"ashlar/s3gw/internal/limits/ratelimit"
 	"ashlar/s3gw/internal/reports/accesslog"
 	"ashlar/s3gw/internal/reports/delivery"
@@ -344,7 +344,8 @@ type Server struct {
 	gathers  tlsgather.Budget
 	streams  ratelimit.Streams
 	memory   *fairshare.Budget
-	bulks    *semaphore.Weighted // of those that run
+	governor costSharer
+	bulks    *fairshare.Budget // of their objects in flight
 	idSeed   uint64
 	idNext   atomic.Uint64
 
@@ -384,7 +385,8 @@ func New(o Options) *Server {
 	accounts, _ := o.Credentials.(Accounts)
 	o.Limits.setDefaults()
 	s := &Server{
-		outages: rate.Sometimes{Interval: 10 * time.Second}, memory: newMemoryBudget(&o.Limits), bulks: semaphore.NewWeighted(bulksAtOnce), sleep: ashlar.Sleep,
+		outages: rate.Sometimes{Interval: 10 * time.Second}, memory: newMemoryBudget(&o.Limits), bulks: newBulkBudget(),
+		governor: governor.New(patience), sleep: ashlar.Sleep,
 		backend: o.Backend, now: o.Clock, region: o.Region, anyRegion: o.AnyRegion,
 		defaultCORS: allowOrigins(o.CORSOrigins), hostID: o.HostID, plainKeys: o.PlainKeys, proxies: o.TrustedProxies, log: o.Log, limits: o.Limits, refused: refusedBounds, routes: newRouteTable(routes), idSeed: rand.Uint64(),
 		accounts: accounts, ownership: o.ObjectOwnership, rgw: o.Answers == AnswersRGW, minio: o.Answers == AnswersMinIO,
@@ -461,10 +463,10 @@ func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	c := &call{s: s, w: w, r: r, ctx: r.Context(), id: s.newRequestID(), started: time.Now(), client: s.proxies.Of(r)}
 	c.watch()
 	c.identify()
-	defer connectionOf(c.ctx).Idle()
+	defer connectionShare(c.ctx).Idle()
 	defer c.drainConnection()
 	defer c.finish()
-	s.inflight.Add(1)
+	c.costs.alone = s.inflight.Add(1) == 1
 	if err := c.run(); err != nil {
 		c.fail(err)
 	}

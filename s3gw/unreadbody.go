@@ -1,6 +1,7 @@
 package s3gw
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"net/http"
@@ -29,11 +30,22 @@ func (c *call) discardBody(e *s3.Error) bool {
 	if c.r.ContentLength > c.s.refused.discardBytes || e.Code == s3.RequestTimeout {
 		return false
 	}
-	// A test's recorder supports no deadline, but its body is in memory.
-	_ = http.NewResponseController(c.w).SetReadDeadline(time.Now().Add(c.s.refused.discard))
 	c.memory.Release() // it holds nothing that others could need
-	_, err := io.CopyN(io.Discard, c.r.Body, c.s.refused.discardBytes+1)
-	return err == io.EOF
+	return c.drop(c.s.refused.discardBytes+1, c.s.refused.discard) == io.EOF
+}
+
+// drop reads that many bytes of the body, within a time that excludes the waits for the request's pace.
+func (c *call) drop(bytes int64, within time.Duration) error {
+	deadline := time.Now().Add(within - time.Duration(c.costs.waited.Load()))
+	for ; bytes > 0; bytes -= transferStep {
+		// A test's recorder supports no deadline, but its body is in memory.
+		_ = http.NewResponseController(c.w).SetReadDeadline(deadline.Add(time.Duration(c.costs.waited.Load())))
+		n, err := io.CopyN(io.Discard, c.r.Body, min(bytes, transferStep))
+		if err = cmp.Or(err, c.spendOnBytes(int(n))); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // linger lets the client read the response before the connection is closed. If a server closes while the
@@ -43,8 +55,7 @@ func (c *call) linger() {
 	if control.Flush() != nil || control.SetReadDeadline(time.Now().Add(c.s.refused.linger)) != nil {
 		return
 	}
-	_, err := io.CopyN(io.Discard, c.r.Body, c.s.refused.lingerBytes)
-	c.bodyClosed = errors.Is(err, http.ErrBodyReadAfterClose)
+	c.bodyClosed = errors.Is(c.drop(c.s.refused.lingerBytes, c.s.refused.linger), http.ErrBodyReadAfterClose)
 }
 
 // drainConnection lingers for a request whose body net/http has closed. That happens if the response to

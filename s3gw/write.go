@@ -198,7 +198,7 @@ func deleteObjects(c *call) error {
 	}
 	results := make([]deleteResult, len(keys))
 	resolved, failures := c.resolveDeleteKeys(keys)
-	each(len(keys), deletesAtOnce, func(i int) {
+	c.eachCharged(len(keys), deletesAtOnce, func(i int) {
 		var d store.Deleted
 		k, err := &resolved[i], cmp.Or(failures[i], c.ctx.Err())
 		if err == nil {
@@ -389,7 +389,7 @@ func copyObject(c *call) error {
 	if req.SourceKey, err = c.customerKey(true); err != nil {
 		return err
 	}
-	req.Found = c.judged(srcBucket, srcKey, version)
+	req.Found, req.Through = c.judged(srcBucket, srcKey, version), c.governed
 	o, err := c.backend().CopyObject(c.ctx, &req)
 	if errors.Is(err, store.ErrEntityTooLarge) {
 		return s3.E(s3.InvalidRequest, copyTooLarge)

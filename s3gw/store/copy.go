@@ -224,6 +224,9 @@ func (s *Store) openCopy(ctx context.Context, req *CopyRequest, source *Object) 
 		algorithm = CRC64NVME
 	}
 	r, err := s.openObject(ctx, source, 0, source.Bytes)
+	if err == nil && req.Through != nil {
+		r = req.Through(r)
+	}
 	return &copyBody{r: r, source: source, md5: md5lanes.New(), sum: NewHash(algorithm), algorithm: algorithm}, err
 }
 

@@ -261,6 +261,8 @@ type CopyRequest struct {
 	// Classed says that a storage class was asked for: a copy onto itself is a change
 	// then, also where the class stays.
 	Classed bool
+	// Through, if set, wraps the source's content, for example to pace the copy.
+	Through func(io.ReadCloser) io.ReadCloser
 	// Copied is set by CopyObject: the id of the version that was the source, empty for
 	// the null version.
 	Copied string

@@ -79,7 +79,7 @@ func (s server) fill(t *testing.T) {
 	put := func(bucket, key string, size int) s3client.Call {
 		return s3client.Call{Method: "PUT", Bucket: bucket, Key: key, Body: clustertest.Content(1, key, 1, size)}
 	}
-	send(quiet, put(quiet, "", 0))
+	send(quiet, put(quiet, "", 0), put(quiet, "small", 4*ashlar.KiB))
 	send(noisy, put(noisy, "", 0), put(guarded, "", 0), put(public, "", 0),
 		put(noisy, "small", 4*ashlar.KiB), put(noisy, "large", scaled(64, 4)*ashlar.MiB), bulkOf(noisy, scaled(1000, 100)),
 		document("PUT", guarded, "policy", costliestPolicy()),
@@ -138,7 +138,7 @@ func afterwards(closed <-chan struct{}, d time.Duration) func() bool {
 // flood runs one kind, and checks everything but the timing.
 func (s server) flood(t *testing.T, number int, k kind) (experience, damage, map[string]int) {
 	endWatch := s.watch(t)
-	arrived, endFlood := startFlood(t, order{s.target, number, scaled(k.clients, min(k.clients/25, 16))})
+	arrived, endFlood := startFlood(t, order{target: s.target, Kind: number, Clients: scaled(k.clients, min(k.clients/25, 16))})
 	e := s.beQuiet(t.Context(), afterwards(arrived, cmp.Or(*duration, 100*time.Millisecond)))
 	outcomes := endFlood()
 	if isCampaign() {
@@ -195,6 +195,9 @@ func TestFlood(t *testing.T) {
 	fmt.Fprintf(table, "\nservices killed, hosts marked down\t%d, %d\n", killed, down)
 	fmt.Fprintf(table, "the quiet account's requests that failed\t%d of %d\n", failed, requests)
 	fmt.Fprintf(table, "its worst 99th percentile, to that on the idle store\t%.1f\n", worst)
+	if isCampaign() {
+		t.Run("losses", func(t *testing.T) { s.measureLosses(t, table) })
+	}
 	t.Run("clients under a limit", func(t *testing.T) { s.copyUnderLimits(t, table) })
 	table.Flush()
 	t.Log("\n" + text.String())

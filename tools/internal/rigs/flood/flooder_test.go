@@ -37,6 +37,8 @@ const orderVariable = "ASHLAR_FLOOD"
 type order struct {
 	target
 	Kind, Clients int
+	// Account, if set, floods its own bucket instead.
+	Account string
 }
 
 // Outcomes are HTTP statuses, and these.
@@ -97,6 +99,9 @@ func runFlooder(text string) error {
 	if len(f.call.Body) > 0 { // hashed once, so that the server has more work than its clients
 		sum := sha256.Sum256(f.call.Body)
 		f.call.Length, f.call.SHA256 = int64(len(f.call.Body)), sum[:]
+	}
+	if o.Account != "" {
+		f.sender, f.call.Bucket = o.Account, o.Account
 	}
 	if err := f.tryAtFullSpeed(); err != nil {
 		return err

@@ -1,0 +1,148 @@
+package s3gw
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"ashlar"
+	"ashlar/internal/fairshare"
+	"ashlar/s3gw/internal/limits/governor"
+)
+
+// Everything that takes CPU or disk time is charged to its sender before it is done, so that the governor can
+// pace a heavy client beside a light one. Costs are in bytes of a transfer. They need only be right within a
+// small factor, because the pace follows the latency.
+
+const (
+	// requestCost is for a request, a rejection, or one object of a batch.
+	requestCost   = 64 * ashlar.KiB
+	handshakeCost = 256 * ashlar.KiB
+	// textFactor is what a byte of XML or of a URL costs.
+	textFactor = 8
+	// transferStep is how many bytes of a body are charged together.
+	transferStep = 128 * ashlar.KiB
+	// observedBytesMax bounds the requests whose latency counts. A longer one says little about the present.
+	observedBytesMax = 16 * ashlar.MiB
+)
+
+// costSharer is a governor.Governor.
+type costSharer interface {
+	Spend(context.Context, fairshare.Client, int64) (time.Duration, error)
+	Refund(fairshare.Client, int64)
+	Observe(governor.Observation)
+}
+
+// costs is what a call has been charged.
+type costs struct {
+	begun, alone bool
+	estimate     int64
+	uncharged    atomic.Int64 // bytes
+	waited       atomic.Int64 // for its pace or a rate of bytes
+}
+
+func (c *call) spend(ctx context.Context, cost int64) error {
+	waited, err := c.s.governor.Spend(ctx, c.owner(), cost)
+	c.costs.waited.Add(int64(waited))
+	return err
+}
+
+// spendOnRequest charges the request itself, unless that is done.
+func (c *call) spendOnRequest() error {
+	if c.costs.begun {
+		return nil
+	}
+	c.costs.begun = true
+	cost := requestCost + textFactor*int64(len(c.r.RequestURI))
+	if conn := connectionOf(c.ctx); conn != nil {
+		if payer := conn.handshakePayer.Swap(nil); payer != nil { // else a lone client would be two
+			c.s.governor.Refund(*payer, handshakeCost)
+			cost += handshakeCost
+		}
+	}
+	return c.spend(c.ctx, cost)
+}
+
+// spendOnText charges documents by the memory that they may need. observe refunds what was too much.
+func (c *call) spendOnText(memory int64) error {
+	if memory <= downloadBytes+uploadBytes || c.bulk != nil {
+		return nil
+	}
+	c.costs.estimate += memory
+	return c.spend(c.ctx, memory)
+}
+
+func (c *call) spendOnBytes(n int) error {
+	if c.costs.uncharged.Add(int64(n)) < transferStep {
+		return nil
+	}
+	return c.spend(c.r.Context(), c.costs.uncharged.Swap(0))
+}
+
+// eachCharged is each for the objects of a batch. They see the end of the call's context by themselves.
+func (c *call) eachCharged(n, atOnce int, do func(i int)) {
+	ctx := c.ctx
+	each(n, atOnce, func(i int) {
+		_ = c.spend(ctx, requestCost)
+		do(i)
+	})
+}
+
+// governed returns a reader whose bytes cost what those of a body do.
+func (c *call) governed(src io.ReadCloser) io.ReadCloser { return governedReader{src, c} }
+
+type governedReader struct {
+	io.ReadCloser
+	c *call
+}
+
+func (r governedReader) Read(p []byte) (int, error) {
+	n, err := r.ReadCloser.Read(p)
+	if gone := r.c.spendOnBytes(n); gone != nil {
+		return n, gone
+	}
+	return n, err
+}
+
+// observe tells the governor of a call that has ended.
+func (c *call) observe(took time.Duration) {
+	bytes := c.received.bytes.Load() + c.bytesOut
+	if excess := c.costs.estimate - textFactor*bytes; excess > 0 {
+		c.s.governor.Refund(c.owner(), excess)
+	}
+	missing := c.status == http.StatusNotFound && c.r.ContentLength == 0 // dropping a body takes the client's time
+	if c.route == nil || c.bulk != nil || bytes > observedBytesMax || c.cut || c.status >= http.StatusBadRequest && !missing {
+		return
+	}
+	switch op := c.route.op; op {
+	case "GetObject", "HeadObject", "PutObject", "UploadPart", "DeleteObject", "HeadBucket", "ListObjects", "ListObjectsV2":
+		if missing {
+			op = "missing"
+		}
+		own := c.waited + c.sending + time.Duration(c.received.wait.Load()+c.costs.waited.Load())
+		c.s.governor.Observe(governor.Observation{Client: c.owner(), Operation: op, Bytes: bytes, Began: c.started,
+			Took: took - own, Alone: c.costs.alone && c.s.inflight.Load() == 0})
+	}
+}
+
+// withChargedHandshakes returns settings with which each handshake is charged to its address.
+func (s *Server) withChargedHandshakes(settings *tls.Config) *tls.Config {
+	charged := settings.Clone()
+	charged.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		conn := budgeted(hello.Conn)
+		conn.share.Use(conn.stranger) // else the handshakes whose turn is next would be closed first
+		defer conn.share.Idle()
+		address, _, _ := net.SplitHostPort(hello.Conn.RemoteAddr().String()) // by the PROXY protocol, if any
+		payer := fairshare.Client{Account: connecting, User: address}
+		conn.handshakePayer.Store(&payer)
+		if _, err := s.governor.Spend(hello.Context(), payer, handshakeCost); err != nil || settings.GetConfigForClient == nil {
+			return nil, err
+		}
+		return settings.GetConfigForClient(hello)
+	}
+	return charged
+}

@@ -1,0 +1,276 @@
+// Package governor shares the time of CPUs and disks among clients. It measures neither: it paces the heavy
+// clients as far as the requests of light ones are late. Costs are in bytes of a transfer that takes as long.
+//
+// Only time frees the way, so pacing cannot deadlock, and a slow client costs only what it moves.
+package governor
+
+import (
+	"context"
+	"math"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"ashlar"
+	"ashlar/internal/fairshare"
+)
+
+const (
+	// heavyFactor is how many times as much a client must use as another to be heavy beside it.
+	heavyFactor = 2
+	// useHalves and flowHalves are the half-lives of what a client has used, and of an account's present rate.
+	useHalves, flowHalves = 2 * time.Second, 200 * time.Millisecond
+	// startPerCore is the rate with which an account begins beside other clients. Twice its present rate
+	// is added, so a flood takes a few tenths of a second to build up, in which it can be noticed.
+	startPerCore = 16 * ashlar.MiB
+	// An account can save up its rate for freeBurst, and under a limit for limitedBurst.
+	freeBurst, limitedBurst = 50 * time.Millisecond, 4 * time.Millisecond
+	// A client is forgotten, with its limit, when it has been idle for forgetAfter.
+	forgetAfter = time.Second
+)
+
+// Governor is safe for concurrent use.
+type Governor struct {
+	patience time.Duration
+	start    float64 // a rate
+
+	mu       sync.Mutex
+	accounts map[string]*spender
+	heaviest *spender
+	sweptAt  time.Time
+	steering
+}
+
+// spender is an account or one of its users.
+type spender struct {
+	used     fading
+	lastSeen time.Time
+	queue    []*expense // of a user
+	*share              // of an account
+}
+
+// share is the pace of an account.
+type share struct {
+	users    map[string]*spender
+	heaviest *spender
+	waiting  []*spender // users, in the order of their turns
+	waitedAt time.Time
+	timer    *time.Timer
+
+	flow, peak fading          // rates
+	limit      fading          // a rate that grows, or 0
+	excused    map[kind]fading // latencies that it is not blamed for
+	balance    float64
+	// express is what light users may still spend ahead of the queue. They get at most half of the rate,
+	// because every new user and address looks light.
+	express    float64
+	balancedAt time.Time
+}
+
+type expense struct {
+	cost    float64
+	granted chan struct{}
+}
+
+// fading is a number that halves again and again. With a negative half-life, it doubles.
+type fading struct {
+	value  float64
+	at     time.Time
+	halves time.Duration
+}
+
+func (f *fading) get(now time.Time) float64 {
+	if elapsed := now.Sub(f.at); f.value != 0 && elapsed >= time.Millisecond {
+		f.value, f.at = f.value*math.Exp2(-float64(elapsed)/float64(f.halves)), now
+	}
+	return f.value
+}
+
+func (f *fading) set(value float64, now time.Time) { f.value, f.at = value, now }
+
+// count adds to a fading rate.
+func (f *fading) count(cost float64, now time.Time) {
+	if f.get(now) == 0 {
+		f.at = now
+	}
+	f.value = max(f.value+cost*math.Ln2/f.halves.Seconds(), 0)
+}
+
+// New returns a Governor that delays no expense for longer than patience.
+func New(patience time.Duration) *Governor {
+	return &Governor{patience: patience, start: float64(startPerCore * runtime.GOMAXPROCS(0)),
+		accounts: map[string]*spender{}, steering: steering{idle: map[kind]time.Duration{}}}
+}
+
+// Spend waits until the client may do something of that cost. It fails only with the context's error.
+func (g *Governor) Spend(ctx context.Context, c fairshare.Client, cost int64) (waited time.Duration, err error) {
+	g.mu.Lock()
+	now := time.Now()
+	a, u := g.find(c, now)
+	if g.passes(c, a, u, float64(cost), now) {
+		g.mu.Unlock()
+		return 0, nil
+	}
+	e := &expense{float64(cost), make(chan struct{})}
+	if len(u.queue) == 0 {
+		a.waiting = append(a.waiting, u)
+	}
+	u.queue = append(u.queue, e)
+	g.grant(a, now)
+	g.mu.Unlock()
+	select {
+	case <-e.granted:
+	case <-time.After(g.patience):
+		g.leaveQueue(a, u, e, e.cost)
+	case <-ctx.Done():
+		g.leaveQueue(a, u, e, 0)
+	}
+	return time.Since(now), ctx.Err()
+}
+
+// passes charges an expense that need not queue.
+func (g *Governor) passes(c fairshare.Client, a, u *spender, cost float64, now time.Time) bool {
+	if !g.isShared(c, now) {
+		a.charge(u, cost, now)
+		a.limit.value, a.balance = 0, 0
+		return true
+	}
+	g.refill(a, now)
+	switch {
+	case len(a.waiting) == 0 && a.balance >= 0:
+	case u.lightBeside(a.heaviest, now) && a.express >= 0:
+		a.express -= cost
+	default:
+		return false
+	}
+	a.charge(u, cost, now)
+	return true
+}
+
+func (g *Governor) leaveQueue(a, u *spender, e *expense, charged float64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	i := slices.Index(u.queue, e)
+	if i < 0 {
+		return
+	}
+	a.charge(u, charged, time.Now())
+	u.queue = slices.Delete(u.queue, i, i+1)
+	if len(u.queue) == 0 {
+		a.waiting = slices.DeleteFunc(a.waiting, func(other *spender) bool { return other == u })
+	}
+}
+
+// Refund says that an expense was estimated too high. It does not count against a limit, which was derived from
+// such estimates.
+func (g *Governor) Refund(c fairshare.Client, cost int64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now := time.Now()
+	a, u := g.find(c, now)
+	a.used.count(-float64(cost), now)
+	u.used.count(-float64(cost), now)
+	if _, limited := g.refill(a, now); !limited {
+		a.balance += float64(cost)
+		g.grant(a, now)
+	}
+}
+
+func (g *Governor) find(c fairshare.Client, now time.Time) (a, u *spender) {
+	if now.Sub(g.sweptAt) > forgetAfter/4 {
+		g.sweep(now)
+	}
+	a = g.accounts[c.Account]
+	if a == nil {
+		a = &spender{used: fading{halves: useHalves}, share: &share{users: map[string]*spender{}, excused: map[kind]fading{},
+			flow: fading{halves: flowHalves}, peak: fading{halves: peakHalves}, limit: fading{halves: -limitDoubles}}}
+		g.accounts[c.Account] = a
+	}
+	u = a.users[c.User]
+	if u == nil {
+		u = &spender{used: fading{halves: useHalves}}
+		a.users[c.User] = u
+	}
+	u.lastSeen = now
+	g.heaviest, a.heaviest = a.heavier(g.heaviest, now), u.heavier(a.heaviest, now)
+	return a, u
+}
+
+func (g *Governor) sweep(now time.Time) {
+	g.sweptAt, g.heaviest = now, nil
+	for id, a := range g.accounts {
+		a.heaviest = nil
+		for name, u := range a.users {
+			if len(u.queue) == 0 && now.Sub(u.lastSeen) > forgetAfter {
+				delete(a.users, name)
+			} else {
+				a.heaviest = u.heavier(a.heaviest, now)
+			}
+		}
+		if len(a.users) == 0 {
+			delete(g.accounts, id)
+		} else {
+			g.heaviest = a.heavier(g.heaviest, now)
+		}
+	}
+}
+
+func (s *spender) heavier(other *spender, now time.Time) *spender {
+	if other != nil && other.used.get(now) >= s.used.get(now) {
+		return other
+	}
+	return s
+}
+
+func (s *spender) lightBeside(other *spender, now time.Time) bool {
+	return other != nil && heavyFactor*s.used.get(now) < other.used.get(now)
+}
+
+func (a *spender) charge(u *spender, cost float64, now time.Time) {
+	a.balance -= cost
+	a.flow.count(cost, now)
+	a.used.count(cost, now)
+	u.used.count(cost, now)
+	u.lastSeen = now
+	a.peak.set(max(a.peak.get(now), a.flow.value), now)
+}
+
+// refill credits the account with the time that has passed, and returns its rate.
+func (g *Governor) refill(a *spender, now time.Time) (rate float64, limited bool) {
+	rate, burst := g.start+2*a.flow.get(now), freeBurst
+	if limit := a.limit.get(now); limit > 0 && limit < rate {
+		rate, burst, limited = limit, limitedBurst, true
+	}
+	earned := rate * now.Sub(a.balancedAt).Seconds()
+	a.balance = min(max(a.balance+earned, -rate*g.patience.Seconds()), rate*burst.Seconds())
+	a.express = min(a.express+earned/2, rate*freeBurst.Seconds())
+	a.balancedAt = now
+	return rate, limited
+}
+
+// grant serves an account's users in turn while it has no debt, and runs again when that should be paid.
+func (g *Governor) grant(a *spender, now time.Time) {
+	rate, _ := g.refill(a, now)
+	for len(a.waiting) > 0 && a.balance >= 0 {
+		u := a.waiting[0]
+		e := u.queue[0]
+		a.waiting, u.queue = a.waiting[1:], u.queue[1:]
+		if len(u.queue) > 0 {
+			a.waiting = append(a.waiting, u)
+		}
+		a.charge(u, e.cost, now)
+		close(e.granted)
+	}
+	if len(a.waiting) == 0 || a.timer != nil {
+		return
+	}
+	a.waitedAt = now
+	due := time.Duration(-a.balance / rate * float64(time.Second))
+	a.timer = time.AfterFunc(min(max(due, time.Millisecond), freeBurst), func() {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		a.timer = nil
+		g.grant(a, time.Now())
+	})
+}
