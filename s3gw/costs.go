@@ -34,6 +34,7 @@ const (
 type costSharer interface {
 	Spend(context.Context, fairshare.Client, int64) (time.Duration, error)
 	Refund(fairshare.Client, int64)
+	Reassign(from, to fairshare.Client, cost int64)
 	Observe(governor.Observation)
 }
 
@@ -57,14 +58,12 @@ func (c *call) spendOnRequest() error {
 		return nil
 	}
 	c.costs.begun = true
-	cost := requestCost + textFactor*int64(len(c.r.RequestURI))
 	if conn := connectionOf(c.ctx); conn != nil {
 		if payer := conn.handshakePayer.Swap(nil); payer != nil { // else a lone client would be two
-			c.s.governor.Refund(*payer, handshakeCost)
-			cost += handshakeCost
+			c.s.governor.Reassign(*payer, c.owner(), handshakeCost)
 		}
 	}
-	return c.spend(c.ctx, cost)
+	return c.spend(c.ctx, requestCost+textFactor*int64(len(c.r.RequestURI)))
 }
 
 // spendOnText charges documents by the memory that they may need. observe refunds what was too much.

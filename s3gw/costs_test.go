@@ -41,6 +41,11 @@ func (l *ledger) Refund(c fairshare.Client, cost int64) {
 	l.spent[c.Account] -= cost
 }
 
+func (l *ledger) Reassign(from, to fairshare.Client, cost int64) {
+	l.Refund(from, cost)
+	l.Refund(to, -cost)
+}
+
 func (l *ledger) Observe(o governor.Observation) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -169,12 +169,22 @@ func (g *Governor) Refund(c fairshare.Client, cost int64) {
 	defer g.mu.Unlock()
 	now := time.Now()
 	a, u := g.find(c, now)
-	a.used.count(-float64(cost), now)
-	u.used.count(-float64(cost), now)
+	a.use(u, -float64(cost), now)
 	if _, limited := g.refill(a, now); !limited {
 		a.balance += float64(cost)
 		g.grant(a, now)
 	}
+}
+
+// Reassign says that an expense was another client's. That one does not wait for it again.
+func (g *Governor) Reassign(from, to fairshare.Client, cost int64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now := time.Now()
+	a, u := g.find(from, now)
+	a.use(u, -float64(cost), now)
+	a, u = g.find(to, now)
+	a.use(u, float64(cost), now)
 }
 
 func (g *Governor) find(c fairshare.Client, now time.Time) (a, u *spender) {
@@ -227,11 +237,15 @@ func (s *spender) lightBeside(other *spender, now time.Time) bool {
 	return other != nil && heavyFactor*s.used.get(now) < other.used.get(now)
 }
 
+func (a *spender) use(u *spender, cost float64, now time.Time) {
+	a.used.count(cost, now)
+	u.used.count(cost, now)
+}
+
 func (a *spender) charge(u *spender, cost float64, now time.Time) {
 	a.balance -= cost
 	a.flow.count(cost, now)
-	a.used.count(cost, now)
-	u.used.count(cost, now)
+	a.use(u, cost, now)
 	u.lastSeen = now
 	a.peak.set(max(a.peak.get(now), a.flow.value), now)
 }

@@ -162,7 +162,7 @@ func TestMoreRequestsAtOnceGainLittle(t *testing.T) {
 		w.send(noisy, 500, 0, 0)
 		w.send(quiet, 20, 0, 0)
 	}, func(t *testing.T, w *world) {
-		w.wantShare(t, 0.3, quiet)
+		w.wantShare(t, 0.25, quiet) // a third once the limit has settled, and 0.04 by its number of requests
 		w.wantShare(t, 0.3, noisy)
 		w.wantShare(t, 0.9, noisy, quiet)
 	})

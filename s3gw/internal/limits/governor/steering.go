@@ -25,7 +25,7 @@ const (
 	// pauseMax bounds how long the heavy accounts stop after a cut, so that what has queued up drains.
 	pauseMax = 100 * time.Millisecond
 
-	// If requests are late although the heavy accounts are down to a floorDivisor-th of their peak rate, something
+	// If requests are late although the heavy accounts are down to their peak rate divided by floorDivisor, something
 	// else is probably the cause. More latency is then excused, and the limits grow again.
 	floorDivisor = 4
 	limitMin     = 2 * ashlar.MiB
