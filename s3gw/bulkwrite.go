@@ -26,7 +26,7 @@ import (
 const (
 	opBulkWrite = "BulkWrite"
 	// bulksAtOnce requests of one client are served at a time, each with bulkWritesAtOnce objects in flight.
-	// Together they fit the pipelined connection to a host, which carries 512 calls.
+	// Together these fit the pipelined connection to a host, which carries 512 calls.
 	bulksAtOnce      = 3
 	bulkWritesAtOnce = 160
 )

@@ -1,6 +1,7 @@
 package s3gw
 
 import (
+	"cmp"
 	"errors"
 	"hash"
 	"io"
@@ -94,7 +95,7 @@ func (c *call) openForm() error {
 		return err
 	}
 	f, err := c.readForm()
-	if err != nil {
+	if err = cmp.Or(err, c.spend(c.ctx, textFactor*c.received.bytes.Load())); err != nil {
 		return err
 	}
 	if f.anonymous() {

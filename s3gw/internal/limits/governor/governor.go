@@ -155,7 +155,7 @@ func (g *Governor) leaveQueue(a, u *spender, e *expense, charged float64) {
 	if i < 0 {
 		return
 	}
-	a.charge(u, charged, time.Now())
+	a.use(u, charged, time.Now()) // as a debt, those that give up together would stop the account's other users
 	u.queue = slices.Delete(u.queue, i, i+1)
 	if len(u.queue) == 0 {
 		a.waiting = slices.DeleteFunc(a.waiting, func(other *spender) bool { return other == u })

@@ -234,6 +234,23 @@ func TestARefundEndsTheDebt(t *testing.T) {
 	})
 }
 
+func TestExpensesThatGiveUpLeaveNoDebt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := New(5 * time.Second)
+		g.Observe(Observation{Client: quiet})
+		g.Refund(noisy, 0)
+		g.accounts[noisy.Account].limit.set(limitMin, time.Now())
+		var flood sync.WaitGroup
+		for range 2000 {
+			flood.Go(func() { _, _ = g.Spend(t.Context(), noisy, step) })
+		}
+		flood.Wait()
+		if waited, _ := g.Spend(t.Context(), noisy, step); waited > time.Second*step/limitMin {
+			t.Errorf("the next expense waited %v", waited)
+		}
+	})
+}
+
 func TestWaitsEndAndLeaveNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := New(time.Second)
