@@ -311,6 +311,17 @@ func TestTheDriveInUseLastComesBeforeANamedClone(t *testing.T) {
 	h.want(h.first)
 }
 
+func TestADiskOpensAfterMultipathHasTakenItsDrive(t *testing.T) {
+	h := withSerials(t)
+	h.close()
+	mapper, err := blockdev.Open(h.first)
+	h.must(err)
+	defer mapper.Close()
+	h.facts[h.second] = probe.Device{Serial: "A"}
+	h.start(h.second, h.first+"*")
+	h.want(h.second)
+}
+
 func TestADriveIsNotOpenedWhileItsOtherPathIsBusy(t *testing.T) {
 	t.Parallel() // the rejection waits for the lock
 	h := withSerials(t)

@@ -26,10 +26,11 @@ func (d *disks) lastDrive(id ashlar.DiskID) string {
 	return history.Drive()
 }
 
-// isDrive reports whether the drive at a path has a recorded identity. Older records lack the WWN.
+// isDrive reports whether the drive at a path has a recorded identity. Older records lack the WWN, and so does a
+// mapped device, such as that of multipathd.
 func (d *disks) isDrive(path, identity string) bool {
 	now := d.identityOf(path)
-	return identity != "" && (now == identity || strings.HasPrefix(now, identity+", WWN "))
+	return identity != "" && (now == identity || strings.HasPrefix(now, identity+", WWN ") || strings.HasPrefix(identity, now+", WWN "))
 }
 
 // hasSerial reports whether an identity names a drive, and not just its place.
