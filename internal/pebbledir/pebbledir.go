@@ -6,7 +6,9 @@
 package pebbledir
 
 import (
+	"errors"
 	"fmt"
+	"os"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -26,7 +28,7 @@ type Dir struct {
 
 // Hold locks a directory, which it creates if necessary. An error says nothing about the store in it.
 func Hold(fs vfs.FS, path string) (*Dir, error) {
-	if err := fs.MkdirAll(path, 0o755); err != nil {
+	if err := create(fs, path); err != nil {
 		return nil, err
 	}
 	lock, err := pebble.LockDirectory(path, fs)
@@ -34,6 +36,26 @@ func Hold(fs vfs.FS, path string) (*Dir, error) {
 		return nil, fmt.Errorf("%s cannot be locked, and may be in use: %w", path, err)
 	}
 	return &Dir{Lock: lock, fs: fs, path: path}, nil
+}
+
+// create makes a directory and its parents durable. Pebble does that only for those that it creates itself, so
+// a power cut could take them away with every store in them.
+func create(fs vfs.FS, path string) error {
+	parent := fs.PathDir(path)
+	if _, err := fs.Stat(path); !errors.Is(err, os.ErrNotExist) || parent == path {
+		return err
+	}
+	if err := create(fs, parent); err != nil {
+		return err
+	}
+	if err := fs.MkdirAll(path, 0o755); err != nil {
+		return err
+	}
+	dir, err := fs.OpenDir(parent)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // Empty removes the store, which must be closed. The lock's file stays, or another process could lock a new one.

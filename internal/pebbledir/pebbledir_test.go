@@ -32,3 +32,14 @@ func TestADirectoryStaysHeldWhileItIsEmptied(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestANewDirectoryOutlastsAPowerCut(t *testing.T) {
+	const path = "/state/daemon/index"
+	fs := vfs.NewCrashableMem()
+	if _, err := Hold(fs, path); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := fs.CrashClone(vfs.CrashCloneCfg{}).Stat(path); err != nil {
+		t.Error(err)
+	}
+}
