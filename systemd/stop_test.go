@@ -30,7 +30,7 @@ func TestTheUnitGivesEveryDaemonTimeToStop(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer daemon.Wait() // until then it stays in the kernel, like one with a hanging drive
+	defer daemon.Wait() // unawaited, it stays in the kernel, like one with a hanging drive
 	defer daemon.Process.Kill()
 	if _, err := bufio.NewReader(ready).ReadByte(); err != nil {
 		t.Fatal(err)

@@ -1,7 +1,7 @@
 // Package fdrelease closes the descriptors of a process that has died, but that the kernel cannot remove.
 //
 // Linux closes descriptors when the last thread of a process ends. A thread that waits for a hanging drive does not
-// end, not even after SIGKILL, and the last one also waits for all asynchronous I/O. Until then the dead process
+// end, not even after SIGKILL, and the last one also waits for all asynchronous I/O. Meanwhile the dead process
 // keeps its listeners, its locks and all its other disks, and no successor can start.
 //
 // So a second process shares the table of descriptors, sleeps until the first one dies, and empties the table.

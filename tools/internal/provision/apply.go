@@ -33,7 +33,7 @@ type Cluster struct {
 	Gateway signed.Client
 	// Ask must reach the gateway's cluster. It is nil if the caller is not an operator.
 	Ask Ask
-	// Unsaved may be nil. A caller that repeats Apply passes the same one, because a later run no longer sees a
+	// Unsaved may be nil. A caller that repeats Apply passes the same one, because a later run does not see a
 	// change that is in effect but not saved.
 	Unsaved *iamsync.Unsaved
 }

@@ -50,7 +50,7 @@ func (s server) measureLosses(t *testing.T, table io.Writer) {
 
 // rateOf returns the successes per second of floods that last as long as a function.
 func rateOf(t *testing.T, meanwhile func(), orders ...order) float64 {
-	time.Sleep(2 * time.Second) // until earlier floods no longer count as requests in progress
+	time.Sleep(2 * time.Second) // for the gateway to forget earlier floods
 	var ends []func() map[string]int
 	began := time.Now()
 	for _, o := range orders {
