@@ -12,7 +12,8 @@ import (
 
 const loanPieceBytes = 2000
 
-// appendUntilFull appends new pieces of objects until several were rejected, and returns the keys of the others.
+// appendUntilFull appends new pieces of objects until many in a row were rejected, because the writers fill up
+// one after the other. It returns the keys of the others.
 func (m *tight) appendUntilFull(class ashlar.IOClass, written time.Time) (stored []Key) {
 	m.Helper()
 	for rejected := 0; rejected < 16*m.opt.Writers; {
@@ -20,7 +21,7 @@ func (m *tight) appendUntilFull(class ashlar.IOClass, written time.Time) (stored
 		rec := &Record{Key: m.record(2*m.next+ofObjects, 0).Key, Written: written, Data: make([]byte, loanPieceBytes)}
 		switch err := m.log.Append(ashlar.WithIOClass(m.Context(), class), rec); {
 		case err == nil:
-			stored = append(stored, rec.Key)
+			stored, rejected = append(stored, rec.Key), 0
 		case ashlar.Is(err, ashlar.Full):
 			rejected++
 		default:
