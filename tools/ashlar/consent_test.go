@@ -82,7 +82,7 @@ func TestAdviceNamesCurrentConsentFlags(t *testing.T) {
 		former[f.Name] = former[f.Name] || f.Hidden && strings.HasPrefix(currentName(f), "accept-")
 	})
 	flag := regexp.MustCompile(`--([a-z]+(-[a-z]+)*)(-RISK)?`)
-	otherProgram := regexp.MustCompile("`(mc|aws|kubectl|rm) [^`]*`")
+	otherProgram := regexp.MustCompile("`(mc|aws|kubectl|rm|blkdiscard) [^`]*`")
 	manual := pages(t)
 	delete(manual, filepath.Join(repository, "CHANGELOG.md")) // it lists the former names
 	printed := messages(t)
