@@ -2,6 +2,8 @@
 // clients as far as the requests of light ones are late. Costs are in bytes of a transfer that takes as long.
 //
 // Only time frees the way, so pacing cannot deadlock, and a slow client costs only what it moves.
+//
+// The package knows nothing of S3 or HTTP. The gateway says what each step costs, and which requests to observe.
 package governor
 
 import (
