@@ -31,7 +31,7 @@ const (
 	bulkWritesAtOnce = 160
 )
 
-// newBulkBudget has room for one more, so that a paced client does not hold up the bulk writes of others.
+// newBulkBudget allows one more, so that a paced client does not hold up the bulk writes of others.
 // Only the memory for requests bounds its queue.
 func newBulkBudget() *fairshare.Budget {
 	return fairshare.New((bulksAtOnce+1)*bulkWritesAtOnce, math.MaxInt32, math.MaxInt64)

@@ -109,7 +109,7 @@ func TestWorkCostsWhatItMoves(t *testing.T) {
 	}
 }
 
-func TestOneClientLeavesRoomForTheBulkWritesOfOthers(t *testing.T) {
+func TestOneClientDoesNotHoldUpTheBulkWritesOfOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bulks := newBulkBudget()
 		for i, name := range append(slices.Repeat([]string{"heavy"}, bulksAtOnce+1), "other") {

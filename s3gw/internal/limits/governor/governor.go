@@ -157,7 +157,7 @@ func (g *Governor) leaveQueue(a, u *spender, e *expense, charged float64) {
 	if i < 0 {
 		return
 	}
-	a.use(u, charged, time.Now()) // as a debt, those that give up together would stop the account's other users
+	a.use(u, charged, time.Now()) // taken from the balance, those that give up together would stop the account's other users
 	u.queue = slices.Delete(u.queue, i, i+1)
 	if len(u.queue) == 0 {
 		a.waiting = slices.DeleteFunc(a.waiting, func(other *spender) bool { return other == u })
@@ -265,7 +265,7 @@ func (g *Governor) refill(a *spender, now time.Time) (rate float64, limited bool
 	return rate, limited
 }
 
-// grant serves an account's users in turn while it has no debt, and runs again when that should be paid.
+// grant serves an account's users in turn while its balance lasts, and runs again when that should have recovered.
 func (g *Governor) grant(a *spender, now time.Time) {
 	rate, _ := g.refill(a, now)
 	for len(a.waiting) > 0 && a.balance >= 0 {

@@ -221,7 +221,7 @@ func TestNewUsersDoNotEscape(t *testing.T) {
 	}, func(t *testing.T, w *world) { w.wantFast(t, quiet) })
 }
 
-func TestARefundEndsTheDebt(t *testing.T) {
+func TestARefundRestoresTheBalance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := New(time.Second)
 		g.Observe(Observation{Client: quiet})
@@ -234,7 +234,7 @@ func TestARefundEndsTheDebt(t *testing.T) {
 	})
 }
 
-func TestExpensesThatGiveUpLeaveNoDebt(t *testing.T) {
+func TestExpensesThatGiveUpLeaveTheBalance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := New(5 * time.Second)
 		g.Observe(Observation{Client: quiet})
@@ -267,7 +267,7 @@ func TestWaitsEndAndLeaveNothing(t *testing.T) {
 		go g.Spend(t.Context(), noisy, ashlar.GiB)
 		synctest.Wait()
 		if waited, err := g.Spend(t.Context(), noisy, 1); waited != time.Second || err != nil {
-			t.Errorf("an expense behind a large debt waited %v: %v", waited, err)
+			t.Errorf("an expense behind a large one waited %v: %v", waited, err)
 		}
 		time.Sleep(2 * forgetAfter)
 		g.Refund(quiet, 0)

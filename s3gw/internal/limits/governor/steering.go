@@ -16,7 +16,7 @@ import (
 const (
 	// A request is late if it takes lateFactor times as long as its kind does on an idle gateway, and lateMargin more.
 	lateFactor, lateMargin = 3, 10 * time.Millisecond
-	// The light clients' requests are judged together for a period, and count if one in lateOneIn was late.
+	// The light clients' requests are evaluated together for a period, and count if one in lateOneIn was late.
 	// Among very many, some are always late.
 	period, lateOneIn = 50 * time.Millisecond, 4
 
@@ -66,7 +66,7 @@ type steering struct {
 		at time.Time
 	}
 	idle           map[kind]time.Duration // latencies
-	judgedAt       time.Time
+	checkedAt      time.Time
 	cutAt          time.Time
 	observed, late int
 }
@@ -114,25 +114,25 @@ func (g *Governor) Observe(o Observation) {
 	}
 	excused := g.heaviest.excused[k]
 	target := lateFactor*cmp.Or(g.idle[k], k.presumedIdle()) + lateMargin + time.Duration(excused.get(now))
-	if g.judge(o.Took > target, now) && !g.cut(isHeavy, min(o.Took-target/2, pauseMax), now) {
+	if g.evaluate(o.Took > target, now) && !g.cut(isHeavy, min(o.Took-target/2, pauseMax), now) {
 		g.heaviest.excused[k] = fading{excused.value + float64(min(o.Took*3/2-target, target)), now, excuseHalves}
 	}
 }
 
-// judge counts a light client's request, and reports whether it shows that the heavy ones must slow down.
-func (s *steering) judge(isLate bool, now time.Time) bool {
+// evaluate counts a light client's request, and reports whether it shows that the heavy ones must slow down.
+func (s *steering) evaluate(isLate bool, now time.Time) bool {
 	s.observed++
 	if isLate {
 		s.late++
 	}
-	if now.Sub(s.judgedAt) < period {
+	if now.Sub(s.checkedAt) < period {
 		return false
 	}
 	tooMany := s.late*lateOneIn >= s.observed
 	if tooMany && !isLate { // the next late one decides, because it knows by how much
 		return false
 	}
-	s.judgedAt, s.observed, s.late = now, 0, 0
+	s.checkedAt, s.observed, s.late = now, 0, 0
 	return tooMany
 }
 
