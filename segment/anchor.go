@@ -47,6 +47,7 @@ func (r *recovery) findAnchor() error {
 			if a.Disk != l.opt.Disk {
 				return l.fail("open", "", ashlar.Invalid, fmt.Errorf("the device holds the log of disk %s", a.Disk))
 			}
+			r.runs = append(r.runs, a.Run)
 			if a.Count > r.anchor.Count {
 				r.anchor = a
 			}
@@ -189,7 +190,7 @@ func (r *recovery) storeAnchor(a format.Anchor) error {
 			stored = stored || ok
 		}
 	}
-	l.anchor.Anchor = a
+	l.anchor.Anchor, l.run = a, a.Run
 	l.anchor.encrypted.Store(a.Encrypted)
 	return l.timed(r.ctx, l.dev.Flush)
 }

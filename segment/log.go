@@ -171,6 +171,7 @@ type Log struct {
 	remnants  sync.Map // []remnant by Key; only Open adds to it: see remnants.go
 	sampler   sampler
 	readable  atomic.Int64 // offset of a block that Open has read: see probe
+	run       uint64       // see Run
 	// setBackFrom: see SetBackFrom; Open alone writes it.
 	setBackFrom     uint64
 	setBackReported atomic.Bool

@@ -134,6 +134,8 @@ type recovery struct {
 
 	lostWrites   bool           // a piece is lost, and damage may not be the cause
 	anchorUnread bool           // the read of an anchor has failed
+	runs         []uint64       // of the anchors that were read: the last two
+	otherCopy    bool           // see isOtherCopy
 	aside        []int          // the segments that are set aside
 	asideChanged bool           // this Open has searched a segment that is or was set aside
 	searches     map[int]search // by earlier Opens
@@ -183,6 +185,7 @@ func (r *recovery) run() error {
 		return l.fail("open", "index", ashlar.Internal, err)
 	}
 	id, ok := l.index.identity()
+	r.otherCopy = r.isOtherCopy(id)
 	r.known = ok && l.opt.Rebuild == RebuildIfLost && r.anchor.Count > 0 && id.disk == l.opt.Disk && (id.run == r.anchor.Run || id.next == r.anchor.Run)
 	if r.known && !l.index.complete() {
 		l.opt.Log.Warn("segment: the index has lost its end and is rebuilt", "disk", l.opt.Disk)

@@ -206,6 +206,11 @@ type Options struct {
 	// RebuildFromRecords. Incomplete records count as absent, so that a data check finds them, and the log
 	// reports that it was set back.
 	CopiedInUse bool
+	// LastRun, unless zero, is Log.Run of the last writable Open. If the index is lost, it shows whether the device is
+	// the one that was written then.
+	LastRun uint64
+	// SetBack makes the log report that it was set back, because the report of an earlier run was not received.
+	SetBack bool
 	// Progress, if set, is told now and then how far a rebuild of the index has
 	// come, in segments, and once when it is over. It must not block.
 	Progress func(done, total int)

@@ -119,7 +119,7 @@ func (s *segment) wasSetAside() bool {
 
 // reportAsSetBack makes the log count as set back after the search of a segment that is set aside, or was
 // until now. The first may hide pieces, and the second may have revealed deletes. Either way, sequenceGap
-// hides a real set-back.
+// hides a real set-back. It does the same for a copy of the device that may lack any record.
 // The number is beyond the reach of this run, so that no append can hide the decrease.
 // A read-only log leaves the report to the next writable one: it notes no search, so that one repeats it.
 func (r *recovery) reportAsSetBack() {
@@ -127,7 +127,7 @@ func (r *recovery) reportAsSetBack() {
 	if len(r.aside) > 0 {
 		l.sequenceOffset = asideOffset
 	}
-	if (r.asideChanged || l.opt.CopiedInUse) && !l.opt.ReadOnly {
+	if (r.asideChanged || r.otherCopy || l.opt.CopiedInUse || l.opt.SetBack) && !l.opt.ReadOnly {
 		l.setBackFrom = max(l.setBackFrom, r.top+sequenceGap+l.sequenceOffset)
 	}
 }

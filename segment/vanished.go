@@ -6,6 +6,7 @@ package segment
 
 import (
 	"errors"
+	"slices"
 	"sync"
 
 	"ashlar"
@@ -18,9 +19,21 @@ var errVanished = errors.New("the device acknowledged the piece, and has lost it
 type vanished struct{ keys sync.Map }
 
 // SetBackFrom returns how far the index had seen the log, if Open found the device to be older. If a writable
-// Open has searched a segment that is or was set aside, it is a number that Sequence does not reach in this run.
+// Open cannot tell what the device lacks (see reportAsSetBack), it is a number that Sequence does not reach in this run.
 // Otherwise it is 0. See also SetBackReported.
 func (l *Log) SetBackFrom() uint64 { return l.setBackFrom }
+
+// Run identifies this opening of the log, for Options.LastRun. It is 0 if the log is read-only.
+func (l *Log) Run() uint64 { return l.run }
+
+// isOtherCopy reports whether the device may have missed the last run that is known here, as an original does while
+// its clone serves. Its sequence may be the greater one, so that tells nothing. Id is zero if the index is lost.
+func (r *recovery) isOtherCopy(id identity) bool {
+	if id.disk != r.log.opt.Disk || id.run == 0 {
+		id.run, id.next = r.log.opt.LastRun, r.log.opt.LastRun
+	}
+	return id.run != 0 && !slices.Contains(r.runs, id.run) && !slices.Contains(r.runs, id.next)
+}
 
 // newestPieces returns what a known index has in the segments that were written last.
 func (r *recovery) newestPieces() (pieces []Info, err error) {
