@@ -80,7 +80,7 @@ func (h *Handoffs) others(i int) []topology.DiskNum {
 
 // suits returns the test whether piece i keeps the stripe's spread on a disk.
 func (h *Handoffs) suits(i int) func(topology.DiskNum) bool {
-	others, with := h.others(i), slices.Clone(h.lasting)
+	others, with := append(h.others(i), h.positions...), slices.Clone(h.lasting)
 	byHost := map[ashlar.HostID]bool{} // for the disks that share no drive with the others
 	return func(n topology.DiskNum) bool {
 		host := h.m.Disks[n].Host
@@ -119,7 +119,7 @@ func (h *Handoffs) ClaimSpare(i int, hasSpace func(topology.DiskNum) bool) bool 
 		if h.taken[n] || m.Disks[n].Drain || !m.Live(n) || !hasSpace(n) {
 			continue
 		}
-		beside := m.Disks[n].Host == m.Disks[position].Host && sharing(n, h.lasting, m.SameDrive) == 0
+		beside := m.Disks[n].Host == m.Disks[position].Host && sharing(n, h.lasting, m.SameDrive)+sharing(n, h.positions, m.SameDrive) == 0
 		if !beside && suits == nil {
 			suits = h.suits(i)
 		}

@@ -157,7 +157,7 @@ func (c *census) countStateVolumes(m *topology.Map, f Facts, d drives) {
 			}
 		}
 		if spare := sh.spare(); sh.voters > 1 && exposed > spare {
-			disks := min(most(replicas.sets, spare), spare)
+			disks := min(topology.Tolerated(replicas.sets, spare), spare)
 			c.writes.Disks = min(c.writes.Disks, disks)
 			for t := range c.tables {
 				c.lowerDisks(t, disks)

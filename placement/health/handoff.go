@@ -63,7 +63,7 @@ func (r *rooms) handsOff(g *topology.Group, full func(topology.DiskNum) bool) bo
 					if r.m.SpreadsAsWell(code, disks, positions) {
 						return true
 					}
-					if !slices.ContainsFunc(disks, func(other topology.DiskNum) bool { return other != n && r.m.SameDrive(n, other) }) {
+					if !slices.ContainsFunc(slices.Concat(disks, positions), func(other topology.DiskNum) bool { return other != n && r.m.SameDrive(n, other) }) {
 						break // it fails for its host, as the others would
 					}
 				}

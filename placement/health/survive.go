@@ -231,7 +231,8 @@ func (s *spread) survives(left int) Survival {
 	if left < 0 {
 		return Survival{-1, -1, -1}
 	}
-	return Survival{Disks: most(s.disks.sets, left), Hosts: most(s.hosts.sets, left), Zones: most(s.zones.sets, left)}
+	return Survival{Disks: topology.Tolerated(s.disks.sets, left), Hosts: topology.Tolerated(s.hosts.sets, left),
+		Zones: topology.Tolerated(s.zones.sets, left)}
 }
 
 // Stripe tells what a stripe survives that lacks pieces. Missing is by piece, and handedOff has the disks of those
@@ -243,6 +244,9 @@ func Stripe(m *topology.Map, id ashlar.StripeID, code ashlar.Code, missing []boo
 		if n := handedOff[i]; m.Live(n) && holds(m, n) {
 			s.live++
 			s.on(m, n, i)
+			if i < len(g.Disks) {
+				s.on(m, g.Disks[i], i) // the mover may have brought it there since
+			}
 		}
 	}
 	return s.survives(s.left(code))

@@ -2,8 +2,6 @@ package health
 
 import (
 	"maps"
-	"math/bits"
-	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -54,28 +52,22 @@ func TestNothingSurvivesWithoutTheMetadata(t *testing.T) {
 	}
 }
 
-// Sets overlap where a piece is moving between two failure domains.
-func TestMostAgreesWithTryingEveryChoice(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 0))
-	for range 500 {
-		sets, left := make([]pieceSet, 1+random.IntN(5)), random.IntN(7)
-		for i := range sets {
-			sets[i] = pieceSet(random.Uint32() & random.Uint32() & 0xff)
+// Piece 1 has left the host with two positions, and piece 2 has taken its place. The return of piece 1 makes three.
+func TestAHandedOffPieceCountsAtItsPositionToo(t *testing.T) {
+	m := &topology.Map{Groups: []topology.Group{{Disks: []topology.DiskNum{0, 1, 2, 3, 4}}}}
+	for host := range ashlar.HostID(4) {
+		m.Hosts = append(m.Hosts, topology.Host{ID: host + 1})
+	}
+	for _, host := range []ashlar.HostID{1, 2, 3, 4, 2, 3, 2} {
+		m.Disks = append(m.Disks, topology.Disk{Host: host})
+	}
+	for want, handedOff := range []map[int]topology.DiskNum{{1: 5, 2: 6}, {1: 5}} {
+		missing := make([]bool, 5)
+		for i := range handedOff {
+			missing[i] = true
 		}
-		want := len(sets)
-		for choice := range uint(1) << len(sets) {
-			var lost pieceSet
-			for i, s := range sets {
-				if choice&(1<<i) != 0 {
-					lost |= s
-				}
-			}
-			if lost.len() > left {
-				want = min(want, bits.OnesCount(choice)-1)
-			}
-		}
-		if got := most(sets, left); got != want {
-			t.Fatalf("%08b with %d pieces to lose: %d, want %d", sets, left, got, want)
+		if got := Stripe(m, ashlar.StripeID{}, ashlar.Code{K: 3, M: 2}, missing, handedOff); got.Hosts != want || got.Disks != 2 {
+			t.Errorf("with the handoff disks %v it survives %+v, want %d hosts", handedOff, got, want)
 		}
 	}
 }
