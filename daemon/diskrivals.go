@@ -27,7 +27,7 @@ func (d *disks) lastDrive(id ashlar.DiskID) string {
 }
 
 // isDrive reports whether the drive at a path has a recorded identity. Older records lack the WWN, and so does a
-// mapped device, such as that of multipathd.
+// mapped device, such as that of multipathd, unless its serial number is shared.
 func (d *disks) isDrive(path, identity string) bool {
 	now := d.identityOf(path)
 	return identity != "" && (now == identity || strings.HasPrefix(now, identity+", WWN ") || strings.HasPrefix(identity, now+", WWN "))

@@ -27,6 +27,8 @@ func Identity(d probe.Device) string {
 		return fmt.Sprintf("%d bytes at %s", d.Bytes, d.Path)
 	case d.WWN != "":
 		return "serial " + d.Serial + ", WWN " + d.WWN
+	case d.SharedSerial && d.DriveWWN != "":
+		return "serial " + d.Serial + ", WWN " + d.DriveWWN
 	case d.SharedSerial:
 		return ""
 	}

@@ -46,5 +46,5 @@ func (t *tree) identifyMapped(d *Device) {
 	}
 	t.identify(d, "sys/block/"+drive)
 	d.Drive = "/dev/" + drive
-	d.WWN = "" // it would pass for another path to that drive
+	d.DriveWWN, d.WWN = d.WWN, "" // it would pass for another path to that drive
 }

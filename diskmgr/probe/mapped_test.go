@@ -10,6 +10,7 @@ func TestLUKSAndMultipathAreAcceptedOnlyByName(t *testing.T) {
 	set := func(name, text string) { root["sys/block/"+name] = &fstest.MapFile{Data: []byte(text)} }
 	set("sda/size", "8")
 	set("sda/device/serial", "ZL2")
+	set("sda/device/wwid", "naa.5")
 	set("sda/sda2/partition", "2")
 	for _, c := range []struct {
 		name, uuid, below, drive string
@@ -25,7 +26,8 @@ func TestLUKSAndMultipathAreAcceptedOnlyByName(t *testing.T) {
 		set(c.name+"/size", "8")
 		set(c.name+"/dm/uuid", c.uuid)
 		set(c.name+"/slaves/"+c.below, "")
-		if d, ok := Lookup(root, c.name); ok != c.accepted || d.Drive != c.drive || (d.Serial == "ZL2") != (c.drive != "") {
+		if d, ok := Lookup(root, c.name); ok != c.accepted || d.Drive != c.drive || (d.Serial == "ZL2") != (c.drive != "") ||
+			(d.DriveWWN == "naa.5") != (c.drive != "") || d.WWN != "" {
 			t.Errorf("%+v: %+v", c, d)
 		}
 	}

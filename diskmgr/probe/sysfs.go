@@ -22,8 +22,9 @@ type Device struct {
 	// SharedSerial is the result of SharesSerial. Lookup leaves it unset, because it asks no other device.
 	SharedSerial bool
 	// Mapped is set for a LUKS or multipath device. Drive is then the node of the drive below it, if there is one.
-	Mapped bool
-	Drive  string
+	// DriveWWN is that drive's, because a mapped device has none of its own.
+	Mapped          bool
+	Drive, DriveWWN string
 	// BackingFile is the file under a loop device, which begins at BackingOffset in it.
 	BackingFile   string
 	BackingOffset int64
