@@ -78,6 +78,9 @@ func (d *disks) confirmSetBacks(heard map[ashlar.DiskID]uint64) {
 		s.mu.Lock()
 		if from, ok := heard[s.id]; ok && s.wal != nil {
 			s.wal.SetBackReported(from)
+			if s.wal.Run() != 0 && from >= s.wal.SetBackFrom() {
+				s.faults.SetRun(s.wal.Run(), false)
+			}
 		}
 		s.mu.Unlock()
 	}

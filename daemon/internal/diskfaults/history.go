@@ -63,6 +63,8 @@ type record struct {
 	Refilling     bool        `json:"refilling,omitempty"`
 	Drive         string      `json:"drive,omitempty"`
 	Bay           string      `json:"bay,omitempty"`
+	Run           uint64      `json:"run,omitempty,string"`
+	SetBack       bool        `json:"set_back,omitempty"`
 
 	Stamps [kinds]string `json:"stamps,omitzero"` // see clear.go
 
@@ -243,6 +245,17 @@ func (h *History) SetDrive(identity string) {
 
 // Drive returns what SetDrive has kept.
 func (h *History) Drive() string { return h.snapshot().Drive }
+
+// SetRun keeps the last run of the disk's log, and whether the quorum has yet to hear that the log was set back.
+func (h *History) SetRun(run uint64, setBack bool) {
+	h.change(func(r *record) { r.Run, r.SetBack = run, setBack })
+}
+
+// Run returns what SetRun has kept.
+func (h *History) Run() (run uint64, setBack bool) {
+	r := h.snapshot()
+	return r.Run, r.SetBack
+}
 
 // SetBay keeps the drive bay in which the disk was last seen. It ignores an unknown one.
 func (h *History) SetBay(bay string) {
