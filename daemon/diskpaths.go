@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"ashlar"
 	"ashlar/diskmgr"
@@ -296,22 +297,17 @@ func (s *slot) yieldToOwner() {
 // writeElsewhere opens a disk that accepts no writes at its second path, in case the first is at fault. It does so
 // once in an outage, because each opening interrupts the reads.
 func (d *disks) writeElsewhere(ctx context.Context, s *slot) {
-	pending := func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.requestsPendingLocked()
-	}
 	s.mu.Lock()
-	first, others := s.path, slices.Clone(s.others)
+	first, others, hangs := s.path, slices.Clone(s.others), s.hung != ""
 	s.mu.Unlock()
 	i := slices.IndexFunc(others, func(o otherPath) bool {
 		return o.relation == diskmgr.SecondPath || o.relation == diskmgr.Alike && d.isDrive(o.path, s.faults.Drive())
 	})
-	if i < 0 || s.triedOtherPath || pending() {
+	if i < 0 || s.triedOtherPath || hangs {
 		return
 	}
 	d.retire(s, s.reason)
-	if !pending() {
+	if d.awaitRequests(ctx, s) {
 		s.triedOtherPath = true
 		d.reopen(ctx, s, others[i].path)
 	}
@@ -323,12 +319,20 @@ func (d *disks) writeElsewhere(ctx context.Context, s *slot) {
 // cannotFailOver ends the reason of a disk whose drive could still get a write that was sent through the first path.
 const cannotFailOver = "; its other path cannot be used until the kernel ends the requests on this one"
 
-func (s *slot) requestsPendingLocked() bool {
-	if s.opened == nil {
-		return false
+func (s *slot) requestsPendingLocked() bool { return s.opened != nil && s.opened.RequestsPending() }
+
+// awaitRequests reports whether all requests of a closed disk have ended. It waits for them until they count as hanging.
+func (d *disks) awaitRequests(ctx context.Context, s *slot) bool {
+	pauses := ashlar.Backoff{Min: time.Millisecond, Max: watchEvery}
+	for n := 0; ; n++ {
+		s.mu.Lock()
+		pending := s.requestsPendingLocked()
+		hangs := s.hung != "" || time.Since(s.closed) >= d.limits().HangAfter
+		s.mu.Unlock()
+		if !pending || hangs || ashlar.Sleep(ctx, pauses.Pause(n)) != nil {
+			return !pending
+		}
 	}
-	counters, _ := s.opened.IO()
-	return counters.InFlight > 0
 }
 
 // hasLocked reports whether one of the other paths has that relation.

@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -31,6 +32,7 @@ type dualPorted struct {
 	faults               map[string]*atomic.Pointer[driveFault]
 	reads                atomic.Int64            // through the second path
 	onRead               atomic.Pointer[func()]  // likewise
+	onWrite, onDiscard   atomic.Pointer[func()]  // likewise
 	facts                map[string]probe.Device // nil: the drives have no serial numbers
 }
 
@@ -42,13 +44,25 @@ type port struct {
 
 func (p port) ReadAt(b []byte, off int64) (int, error) {
 	p.h.reads.Add(1)
-	if f := p.h.onRead.Swap(nil); f != nil {
-		(*f)()
-	}
+	callOnce(&p.h.onRead)
 	return p.h.drive.ReadAt(b, off)
 }
 
-func (p port) WriteAt(b []byte, off int64) (int, error) { return p.h.drive.WriteAt(b, off) }
+func (p port) WriteAt(b []byte, off int64) (int, error) {
+	callOnce(&p.h.onWrite)
+	return p.h.drive.WriteAt(b, off)
+}
+
+func (p port) Discard(off, length int64) error {
+	callOnce(&p.h.onDiscard)
+	return p.IO.Discard(off, length)
+}
+
+func callOnce(hook *atomic.Pointer[func()]) {
+	if f := hook.Swap(nil); f != nil {
+		(*f)()
+	}
+}
 
 var deadPath = &driveFault{readsBelow: testDiskBytes, writesBelow: testDiskBytes, flushes: true, cause: unix.EIO}
 
@@ -302,6 +316,42 @@ func TestALateOriginalIsNotCalledTheClone(t *testing.T) {
 	}
 }
 
+// isSetBack sends heartbeats that the quorum responds to, and reports whether their sequence decreases.
+func (h *dualPorted) isSetBack() (decreases bool) {
+	sequences, last := setBacks{}, uint64(0)
+	for i := range int64(5) {
+		now := sequences.replay(h.report(), time.Unix(i, 0))[0].Sequence
+		decreases, last = decreases || now < last, now
+		h.confirmSetBacks(sequences.takeHeard())
+	}
+	return decreases
+}
+
+func TestAnOriginalIsCheckedAfterItsCloneHasServed(t *testing.T) {
+	h := newDualPorted(t)
+	loseIndex := func() { h.close(); h.must(os.RemoveAll(h.indexDir(h.piece.Disk))) }
+	for name, c := range map[string]struct{ before, after func() }{
+		"at once":             {func() {}, func() {}},
+		"without its index":   {loseIndex, func() {}},
+		"without a heartbeat": {func() {}, func() { h.start(h.first) }},
+	} {
+		h.makeClone()
+		h.start(h.clone)
+		h.isSetBack()
+		c.before()
+		h.start(h.first)
+		c.after()
+		if !h.isSetBack() {
+			t.Errorf("%s: nobody checks it", name)
+		}
+		c.before()
+		h.start(h.first)
+		if h.isSetBack() {
+			t.Errorf("%s: the next start is a set-back too", name)
+		}
+	}
+}
+
 func TestTheDriveInUseLastComesBeforeANamedClone(t *testing.T) {
 	h := withSerials(t)
 	h.slots[0].faults.SetDrive("serial A") // as version 6 has recorded it
@@ -312,14 +362,18 @@ func TestTheDriveInUseLastComesBeforeANamedClone(t *testing.T) {
 }
 
 func TestADiskOpensAfterMultipathHasTakenItsDrive(t *testing.T) {
-	h := withSerials(t)
-	h.close()
-	mapper, err := blockdev.Open(h.first)
-	h.must(err)
-	defer mapper.Close()
-	h.facts[h.second] = probe.Device{Serial: "A"}
-	h.start(h.second, h.first+"*")
-	h.want(h.second)
+	for name, shared := range map[string]bool{"own serial number": false, "shared serial number": true} {
+		t.Run(name, func(t *testing.T) {
+			h := withSerials(t)
+			h.close()
+			mapper, err := blockdev.Open(h.first)
+			h.must(err)
+			defer mapper.Close()
+			h.facts[h.second] = probe.Device{Serial: "A", SharedSerial: shared, Mapped: true, DriveWWN: "1"}
+			h.start(h.second, h.first+"*")
+			h.want(h.second)
+		})
+	}
 }
 
 func TestADriveIsNotOpenedWhileItsOtherPathIsBusy(t *testing.T) {
@@ -355,18 +409,94 @@ func TestALinkThatHasMovedIsAnotherPath(t *testing.T) {
 	}
 }
 
-func TestADiskLeavesAPathThatOnlyReads(t *testing.T) {
-	h := newDualPorted(t)
-	h.start(h.first, h.second)
-	h.look()
-	h.faults[h.first].Store(&driveFault{writesBelow: testDiskBytes, flushes: true, cause: unix.EIO})
+// failWrites makes the path in use reject writes, until the disk serves only reads and its retry is due.
+func (h *dualPorted) failWrites(path string) {
+	h.t.Helper()
+	h.faults[path].Store(&driveFault{writesBelow: testDiskBytes, flushes: true, cause: unix.EIO})
 	s := h.slots[0]
 	s.disk.Fence("writes fail")
 	h.look()
 	if s.out != diskstate.ReadOnly {
-		t.Fatalf("it is %v", s.out)
+		h.t.Fatalf("it is %v", s.out)
 	}
 	s.retry.at = time.Now()
+}
+
+func TestADiskLeavesAPathThatOnlyReads(t *testing.T) {
+	h := newDualPorted(t)
+	h.start(h.first, h.second)
+	h.look()
+	h.failWrites(h.first)
 	h.look()
 	h.want(h.second)
+}
+
+func TestADiskKeepsAPathOnWhichARequestHangs(t *testing.T) {
+	h := newDualPorted(t)
+	h.start(h.first, h.second)
+	h.look()
+	h.failWrites(h.first)
+	s := h.slots[0]
+	disk := s.disk
+	s.hung = "a read hangs"
+	h.look()
+	if s.disk != disk {
+		t.Error("the disk was closed")
+	}
+}
+
+func TestAChangeOfPathWaitsForARequestInFlight(t *testing.T) {
+	for _, request := range []string{"read", "write", "discard"} {
+		for fault, leave := range map[string]func(*dualPorted){
+			"only reads": func(h *dualPorted) { h.failWrites(h.second); h.look() },
+			"is dead":    func(h *dualPorted) { h.cut(h.second) },
+		} {
+			t.Run(request+" on a path that "+fault, func(t *testing.T) {
+				h := newDualPorted(t)
+				h.start(h.second)
+				h.cfg.Disks = []string{h.second, h.first}
+				h.look()
+				s, began, left := h.slots[0], make(chan struct{}), make(chan struct{})
+				disk := s.disk
+				state := func() (closed bool, path string) {
+					s.mu.Lock()
+					defer s.mu.Unlock()
+					return s.disk != disk, s.path
+				}
+				hold := func() { // the request ends a moment after its disk is closed
+					close(began)
+					for closed := false; !closed; closed, _ = state() {
+						select {
+						case <-left:
+							return
+						case <-time.After(time.Millisecond):
+						}
+					}
+					time.Sleep(20 * time.Millisecond)
+					if _, path := state(); path != h.second {
+						t.Error("the other path was opened before the request had ended")
+					}
+				}
+				var sender sync.WaitGroup
+				defer sender.Wait()
+				defer close(left)
+				sender.Go(func() { // its result does not matter
+					switch request {
+					case "read":
+						h.onRead.Store(&hold)
+						_ = disk.CheckOwner()
+					case "write":
+						h.onWrite.Store(&hold)
+						disk.WorksAgain()
+					case "discard":
+						h.onDiscard.Store(&hold)
+						_ = disk.Device().Discard(0, 0)
+					}
+				})
+				<-began
+				leave(h)
+				h.want(h.first)
+			})
+		}
+	}
 }

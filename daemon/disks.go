@@ -130,7 +130,8 @@ type slot struct {
 	// See diskpaths.go.
 	opens      ashlar.DiskID // while it is being opened
 	others     []otherPath
-	drivePaths []string // those that were shown to lead to its drive, as of its last closing
+	drivePaths []string  // those that were shown to lead to its drive, as of its last closing
+	closed     time.Time // the end of that closing
 	// These belong to the watcher.
 	formerDrive    string // the identity of the drive before the present one, if that has changed in this run
 	triedEpoch     uint64 // the owner epoch that the last opening may have written

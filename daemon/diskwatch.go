@@ -165,6 +165,9 @@ func (d *disks) retireAs(s *slot, state diskstate.State, why string) {
 	if err := errors.Join(wal.Close(), disk.Close()); err != nil {
 		d.log.Warn("close disk", "disk", s.name, "error", err)
 	}
+	s.mu.Lock()
+	s.closed = time.Now()
+	s.mu.Unlock()
 	s.releasePaths() // last: a command that has borrowed the disk may wait at any of them
 }
 

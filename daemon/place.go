@@ -95,6 +95,9 @@ func (d *disks) seek(ctx context.Context, s *slot, n int) {
 		d.claimed(ctx, s)
 		return
 	}
+	if s.drivePaths != nil {
+		d.awaitRequests(ctx, s) // nextPath checks again
+	}
 	paths, _, _ := diskmgr.PlacesInTime(d.patterns())
 	paths = slices.DeleteFunc(paths, d.isOpen)
 	found := d.withoutClones(ctx, s, d.locate(ctx, paths)[id])

@@ -131,6 +131,14 @@ func (d *Disk) IO() (health.Counters, map[health.Op]health.Times) {
 	return d.monitor.mu.machine.Counters(), times
 }
 
+// RequestsPending reports whether a request has begun and not ended. Once it is false after Close, no other
+// request of this opening can reach the drive.
+func (d *Disk) RequestsPending() bool {
+	d.monitor.mu.Lock()
+	defer d.monitor.mu.Unlock()
+	return d.monitor.mu.machine.Counters().InFlight > 0 || d.monitor.discards.Load() > 0
+}
+
 // OutOfSpace reports whether the storage below a device has lacked space for a write since the disk was opened, as
 // a full thin pool does. It is false for a directory, which has its Space.
 func (d *Disk) OutOfSpace() bool { return d.Space() == nil && d.monitor.outOfSpace.Load() }

@@ -31,6 +31,7 @@ type monitor struct {
 	underway    underway
 	surfaceLost atomic.Bool   // see Disk.MostlyUnreadable
 	suspicions  atomic.Uint64 // counts the calls of areas.add
+	discards    atomic.Int64  // in flight; the machine does not time them
 
 	mu struct {
 		sync.Mutex
@@ -97,6 +98,8 @@ func (m *monitor) Flush() error {
 // Discard implements blockdev.IO. A failed discard loses nothing and is not held
 // against the disk.
 func (m *monitor) Discard(off, length int64) error {
+	m.discards.Add(1)
+	defer m.discards.Add(-1)
 	if err := m.allowed(health.Write); err != nil {
 		return err
 	}
