@@ -50,8 +50,43 @@ func RemoveFile(path string) error {
 	return syncParent(path)
 }
 
-func syncParent(path string) error {
-	dir, err := os.Open(filepath.Dir(filepath.Clean(path)))
+// MakeDir is os.MkdirAll, but a power cut does not remove the directories that it creates.
+func MakeDir(path string, mode fs.FileMode) error {
+	return Directories{os.Stat, os.MkdirAll, syncDir}.Make(path, mode)
+}
+
+// Directories are the calls that MakeDir needs of a file system, which may be a simulated one.
+type Directories struct {
+	Stat     func(path string) (fs.FileInfo, error)
+	MkdirAll func(path string, mode fs.FileMode) error
+	// Sync makes the entries of a directory durable.
+	Sync func(path string) error
+}
+
+// Make is MakeDir in that file system.
+func (d Directories) Make(path string, mode fs.FileMode) error {
+	var parents []string // of the directories that are missing
+	for dir := filepath.Clean(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := d.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+		parents = append(parents, filepath.Dir(dir))
+	}
+	if err := d.MkdirAll(path, mode); err != nil {
+		return err
+	}
+	for _, parent := range parents {
+		if err := d.Sync(parent); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func syncParent(path string) error { return syncDir(filepath.Dir(filepath.Clean(path))) }
+
+func syncDir(path string) error {
+	dir, err := os.Open(path)
 	if err != nil {
 		return err
 	}

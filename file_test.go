@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 )
 
@@ -32,5 +33,30 @@ func TestAFailedReplacementKeepsTheOldFile(t *testing.T) {
 	}
 	if files, _ = os.ReadDir(dir); len(files) != 0 {
 		t.Errorf("left: %v", files)
+	}
+}
+
+func TestEveryNewDirectoryIsSyncedInItsParent(t *testing.T) {
+	top := t.TempDir()
+	var synced []string
+	dirs := Directories{os.Stat, os.MkdirAll, func(path string) error {
+		if entries, _ := os.ReadDir(path); len(entries) == 1 {
+			synced = append(synced, path)
+		}
+		return nil
+	}}
+	for range 2 { // the second time, nothing is new
+		if err := dirs.Make(top+"/state/daemon/", 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want := []string{top + "/state", top}; !slices.Equal(synced, want) {
+		t.Errorf("synced %q, want %q", synced, want)
+	}
+	if err := errors.Join(MakeDir(top+"/a/b", 0o700), WriteFile(top+"/a/b/file", nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if MakeDir(top+"/a/b/file", 0o700) == nil {
+		t.Error("a file passes for a directory")
 	}
 }

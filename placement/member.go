@@ -49,7 +49,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -231,7 +230,7 @@ func Start(ctx context.Context, cfg Config) (*Member, error) {
 // open starts what runs before the member takes part, and lets it take part: at
 // once if it is alone, else when the others agree.
 func (m *Member) open() (err error) {
-	if err := os.MkdirAll(m.cfg.Dir, 0o700); err != nil {
+	if err := ashlar.MakeDir(m.cfg.Dir, 0o700); err != nil {
 		return err
 	}
 	if err := moments.Placement.Check(m.cfg.Dir); err != nil {

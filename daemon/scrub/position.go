@@ -233,7 +233,7 @@ func writePosition(path string, p *position) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
+	if err := ashlar.MakeDir(filepath.Dir(path), 0o750); err != nil {
 		return err
 	}
 	return ashlar.WriteFile(path, b, 0o600)

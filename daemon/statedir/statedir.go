@@ -11,7 +11,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -51,7 +50,7 @@ type Dir struct {
 // Open makes the directory if it is missing and looks at its volume.
 func Open(path string, log *slog.Logger) (*Dir, error) {
 	d := &Dir{path: path, log: log}
-	err := os.MkdirAll(path, 0o750)
+	err := ashlar.MakeDir(path, 0o750)
 	if err == nil {
 		err = d.probe()
 	}

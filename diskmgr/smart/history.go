@@ -119,7 +119,7 @@ func (h *history) write(name string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+	if err := ashlar.MakeDir(filepath.Dir(name), 0o755); err != nil {
 		return err
 	}
 	return ashlar.WriteFile(name, append(text, '\n'), 0o644)

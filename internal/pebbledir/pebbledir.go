@@ -12,6 +12,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"ashlar"
 )
 
 // lockFile is Pebble's name for it.
@@ -41,21 +43,17 @@ func Hold(fs vfs.FS, path string) (*Dir, error) {
 // create makes a directory and its parents durable. Pebble does that only for those that it creates itself, so
 // a power cut could take them away with every store in them.
 func create(fs vfs.FS, path string) error {
-	parent := fs.PathDir(path)
-	if _, err := fs.Stat(path); !errors.Is(err, os.ErrNotExist) || parent == path {
-		return err
-	}
-	if err := create(fs, parent); err != nil {
-		return err
-	}
-	if err := fs.MkdirAll(path, 0o755); err != nil {
-		return err
-	}
-	dir, err := fs.OpenDir(parent)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return ashlar.Directories{
+		Stat:     func(path string) (os.FileInfo, error) { return fs.Stat(path) },
+		MkdirAll: fs.MkdirAll,
+		Sync: func(path string) error {
+			dir, err := fs.OpenDir(path)
+			if err != nil {
+				return err
+			}
+			return errors.Join(dir.Sync(), dir.Close())
+		},
+	}.Make(path, 0o755)
 }
 
 // Empty removes the store, which must be closed. The lock's file stays, or another process could lock a new one.

@@ -41,7 +41,7 @@ func (f Files) Save(dir string, replace bool) error {
 	if _, err := os.Stat(filepath.Join(dir, wire.CertificateFile)); !replace && !errors.Is(err, fs.ErrNotExist) {
 		return ashlar.E(op, dir, ashlar.Exists, fmt.Errorf("there is a certificate already: rename it, or name another directory"))
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := ashlar.MakeDir(dir, 0o700); err != nil {
 		return ashlar.E(op, dir, ashlar.Invalid, err)
 	}
 	for _, file := range []struct {

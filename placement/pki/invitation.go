@@ -55,7 +55,7 @@ func (i *Invitation) Save(dir string, key [sha256.Size]byte) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Join(dir, invitationsDir), 0o700); err != nil {
+	if err := ashlar.MakeDir(filepath.Join(dir, invitationsDir), 0o700); err != nil {
 		return err
 	}
 	return ashlar.WriteFile(invitationFile(dir, key), text, 0o600)

@@ -113,7 +113,7 @@ func (t Token) Offer(dir string, until time.Time) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Join(dir, tokensDir), 0o700); err != nil {
+	if err := ashlar.MakeDir(filepath.Join(dir, tokensDir), 0o700); err != nil {
 		return err
 	}
 	return ashlar.WriteFile(tokenFile(dir, key), fmt.Appendf(nil, "%s %d\n", t.Role, until.Unix()), 0o600)

@@ -596,7 +596,7 @@ func findDisk(specs []hostSpec, name string) (hostSpec, diskSpec, error) {
 // prepareDisks makes the files that stand for the disks of a host.
 func prepareDisks(cfg *Config, spec hostSpec) error {
 	for _, dir := range []string{cfg.hostDir(spec.Name), cfg.faultDir()} {
-		if err := os.MkdirAll(dir, 0o700); err != nil {
+		if err := ashlar.MakeDir(dir, 0o700); err != nil {
 			return err
 		}
 	}

@@ -389,7 +389,7 @@ func create(cfg Config, form string) (Config, *state, error) {
 	if err := checkDevices(cfg.Devices); err != nil {
 		return cfg, nil, err
 	}
-	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
+	if err := ashlar.MakeDir(cfg.Dir, 0o700); err != nil {
 		return cfg, nil, err
 	}
 	s := &state{

@@ -41,7 +41,7 @@ func (c *Config) keyring() (path string, err error) {
 	if len(text) == had {
 		return path, nil
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := ashlar.MakeDir(filepath.Dir(path), 0o700); err != nil {
 		return "", err
 	}
 	return path, ashlar.WriteFile(path, text, 0o600) // not in place: a crash or a full disk would lose the keys

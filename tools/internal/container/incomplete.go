@@ -56,7 +56,7 @@ func (c *container) setVolumeAside() error {
 			continue
 		}
 		dir := filepath.Join(filepath.Dir(path), name)
-		if err := os.MkdirAll(dir, 0o700); err != nil {
+		if err := ashlar.MakeDir(dir, 0o700); err != nil {
 			return err
 		}
 		if err := ashlar.RenameFile(path, filepath.Join(dir, filepath.Base(path))); err != nil {

@@ -110,7 +110,7 @@ func isMountPoint(path string) bool {
 
 // makeWritable creates a folder of a volume, and says why the container cannot write to it.
 func makeWritable(dir string) error {
-	err := os.MkdirAll(dir, 0o700)
+	err := ashlar.MakeDir(dir, 0o700)
 	if err == nil {
 		err = unix.Access(dir, unix.R_OK|unix.W_OK|unix.X_OK)
 	}

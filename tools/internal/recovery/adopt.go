@@ -56,7 +56,7 @@ func (r *Run) saveReplicas(f *Findings) error {
 // saveFork writes the rows before the fork's own file, because they count only while that exists.
 // It keeps the rows that are saved already, because their replica may have been erased since.
 func (r *Run) saveFork(m *topology.Map, id ashlar.ShardID, k *fork) error {
-	if err := os.MkdirAll(r.WorkDir, 0o700); err != nil {
+	if err := ashlar.MakeDir(r.WorkDir, 0o700); err != nil {
 		return err
 	}
 	if k.added != nil {

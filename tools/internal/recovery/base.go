@@ -115,7 +115,7 @@ func (r *Run) saveBase(m *topology.Map, sh Shard) error {
 		return nil
 	}
 	// An earlier base is removed first, so that a crash cannot leave its mark with the new rows.
-	dirErr := os.MkdirAll(r.WorkDir, 0o700)
+	dirErr := ashlar.MakeDir(r.WorkDir, 0o700)
 	if err := errors.Join(dirErr, r.removeBase(m, id)); err != nil {
 		return err
 	}

@@ -66,7 +66,7 @@ func (r *Run) saveRepair(ctx context.Context, f *Findings) error {
 	if len(p.Damaged) == 0 {
 		return nil
 	}
-	err := os.MkdirAll(r.WorkDir, 0o700)
+	err := ashlar.MakeDir(r.WorkDir, 0o700)
 	if err == nil {
 		err = f.findMoved(ctx, p, func(rows rowSource) error { return writeRows(p.path+".rows", 0, rows) })
 	}
@@ -144,7 +144,7 @@ func (r *Run) removeRepairs(m *topology.Map) error {
 
 // keepUnfinished saves a repair that has no rows, and makes the cluster map name this recovery.
 func (r *Run) keepUnfinished(ctx context.Context, m *topology.Map, p *repair) error {
-	if err := os.MkdirAll(r.WorkDir, 0o700); err != nil {
+	if err := ashlar.MakeDir(r.WorkDir, 0o700); err != nil {
 		return err
 	}
 	if err := writeJSON(r.file(repairPrefix(m)+ashlar.NewID().String()+".json"), p); err != nil {

@@ -139,7 +139,7 @@ func (r *Run) writeUnfinished(m *topology.Map, a *accepted) (u topology.Unfinish
 	if u = saved.Unfinished; u.ID.IsZero() {
 		u.ID = ashlar.NewID()
 	}
-	if err := os.MkdirAll(r.WorkDir, 0o700); err != nil {
+	if err := ashlar.MakeDir(r.WorkDir, 0o700); err != nil {
 		return u, err
 	}
 	u.NoRows = !r.hasRows(m)

@@ -54,7 +54,7 @@ const storeNote = ".ashlar-store"
 
 // NoteStore records in a path of MinIO's command that its objects are in another directory.
 func NoteStore(path, store string) error {
-	if err := os.MkdirAll(path, 0o755); err != nil {
+	if err := ashlar.MakeDir(path, 0o755); err != nil {
 		return err
 	}
 	return ashlar.WriteFile(filepath.Join(path, storeNote), []byte(store), 0o644)

@@ -43,7 +43,7 @@ func rotation(names []string, cluster string, keep int) (name string, outdated [
 // disaster must not displace them. Write gets the file, with what a killed command has left in it,
 // and the writer to it.
 func Rotate(path, cluster string, keep int, write func(*os.File, io.Writer) error, verify func(*os.File) error) (string, error) {
-	if err := os.MkdirAll(path, 0o700); err != nil {
+	if err := ashlar.MakeDir(path, 0o700); err != nil {
 		return "", err
 	}
 	dir, err := fileaccess.Lock(path)
