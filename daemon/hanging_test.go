@@ -44,9 +44,9 @@ func TestAStopDoesNotWaitForADiskThatHangs(t *testing.T) {
 		if err := openDisks(t.Context(), d); err != nil {
 			t.Fatal(err)
 		}
-		h := &Host{log: slog.New(slog.DiscardHandler), disks: d, startEnded: make(chan struct{}), handedOver: make(chan struct{})}
+		h := &Host{log: slog.New(slog.DiscardHandler), disks: d, startEnded: make(chan struct{}), shardsClosed: make(chan struct{})}
 		close(h.startEnded)
-		close(h.handedOver)
+		close(h.shardsClosed)
 		began := time.Now()
 		h.awaitOverdue()
 		if time.Since(began) != abandonAfter {

@@ -157,9 +157,9 @@ type Host struct {
 	failed chan error // what ended the host before it was told to, buffered
 	// startEnded is closed when start has returned, with or without an error. Until then, disks belongs to start.
 	startEnded chan struct{}
-	// handedOver is closed when Stop has written the journal and given up the shards.
-	handedOver   chan struct{}
-	handOverOnce sync.Once
+	// shardsClosed is closed when Stop has flushed the journal and closed the shards.
+	shardsClosed     chan struct{}
+	shardsClosedOnce sync.Once
 	// discardOnce ends the host for a recovery that replaces its metadata store.
 	discardOnce sync.Once
 }
@@ -194,7 +194,7 @@ func newHost(cfg Config, opt Options) (*Host, error) {
 		opt.Log = slog.New(slog.DiscardHandler)
 	}
 	h := &Host{cfg: cfg, log: opt.Log.With("host", cfg.Name), registry: opt.Registry, noJournal: opt.NoJournal, noHedges: opt.NoHedges, failed: make(chan error, 4)}
-	h.startEnded, h.handedOver = make(chan struct{}), make(chan struct{})
+	h.startEnded, h.shardsClosed = make(chan struct{}), make(chan struct{})
 	if opt.Machine != nil {
 		h.machine = *opt.Machine
 	}
@@ -644,7 +644,7 @@ func (h *Host) Stop() {
 	if h.shards != nil {
 		h.shards.Close(ctx) // while the others still reach us
 	}
-	h.handOverOnce.Do(func() { close(h.handedOver) })
+	h.shardsClosedOnce.Do(func() { close(h.shardsClosed) })
 	h.end(ctx)
 	if err := h.moment.Stopped(); err != nil {
 		h.log.Warn("a backup of the state directory will count as one of a running daemon", "error", err)

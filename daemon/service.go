@@ -120,7 +120,7 @@ func (h *Host) awaitOverdue() {
 	limit, cancel := context.WithTimeout(context.Background(), abandonAfter)
 	defer cancel()
 	select {
-	case <-h.handedOver:
+	case <-h.shardsClosed:
 		if slices.ContainsFunc(h.disks.all(), (*slot).hangs) {
 			_ = ashlar.Sleep(limit, hangingWait)
 			return

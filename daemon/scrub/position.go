@@ -151,7 +151,7 @@ func (p *position) growTo(segments int) {
 
 func (d *disk) path() string { return filepath.Join(d.cfg.Dir, d.disk.ID.String()+".json") }
 
-// load reads the position of the disk, or begins anew.
+// load reads the position of the disk, or starts a new pass.
 func (d *disk) load() *position {
 	now := d.cfg.clock.now().UTC().Round(0)
 	segments := d.disk.Log.Usage().SegmentsTotal

@@ -24,8 +24,8 @@ const (
 	SoundDriveOnly
 )
 
-// ErrDeclined is the cause of a read that was not tried for the sake of the drive. Its kind is Busy. The place is
-// not suspected, and a read with SkipSuspected is served.
+// ErrDeclined means that a read was not sent to the drive, because the drive has bad sectors or is stalled. Its kind
+// is Busy. The requested range is not suspected to be bad, so the caller can retry with the effort SkipSuspected.
 var ErrDeclined = errors.New("the drive has bad sectors or is stalled, and serves only reads that have no other source")
 
 type effortKey struct{}

@@ -18,7 +18,7 @@
 //  4. export: the kept states are read out in parallel. Followers keep the same
 //     state, so an export continues on one of them if its host fails.
 //
-// If a step fails for a shard all are thawed, and it begins anew. Why the states
+// If a step fails for a shard all are thawed, and it starts again. Why the states
 // belong together: let a transaction Y be in the backup, and X be answered before
 // Y began. Y entered its shard before that was frozen, so X was answered before
 // the last shard was frozen, hence before any state was kept: X is in the backup.

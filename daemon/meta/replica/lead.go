@@ -136,7 +136,7 @@ func (c *core) handOverAll() (left int) {
 			continue
 		}
 		if !r.leading.Load() {
-			if r.core.handedOver && r.core.lead == 0 {
+			if r.core.transferStarted && r.core.lead == 0 {
 				left++ // until the others have agreed on another one
 			}
 			continue
@@ -154,7 +154,7 @@ func (c *core) handOverAll() (left int) {
 				r.core.node.TransferLeader(best)
 			}
 		})
-		r.core.handedOver = true
+		r.core.transferStarted = true
 		c.mark(r)
 	}
 	return left

@@ -123,8 +123,8 @@ type replicaCore struct {
 	ticks     int
 	lonely    int // ticks without a leader
 	leadTicks int // ticks as leader
-	// handedOver: we gave the leadership away because the host stops.
-	handedOver bool
+	// transferStarted: this replica has started a leadership transfer, because the host stops.
+	transferStarted bool
 
 	staged *staged // handed to raft, not yet taken
 	// followers are the other replicas, for as long as this one leads.

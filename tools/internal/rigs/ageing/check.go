@@ -23,7 +23,7 @@ const (
 	failedReadsMax = 24
 )
 
-// eventually fails the run unless try succeeds within the lag. That begins anew while bad sectors delay an opening.
+// eventually fails the run unless try succeeds within the lag. The lag restarts while bad sectors delay a disk's opening.
 func (r *run) eventually(lag time.Duration, try func() error) {
 	for began := time.Now(); r.failure == nil; {
 		if r.awaitsOpening() {
