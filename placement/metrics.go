@@ -28,7 +28,7 @@ var (
 var (
 	statusDesc     = metrics.Gauge("ashlar_verdict", "1 for the current health status, 0 for the others.", "verdict")
 	healthDesc     = metrics.Gauge("ashlar_health", "1 for each health code that is raised, with the disk, host, zone or member that it is about.", "code", "severity", "subject")
-	survivesDesc   = metrics.Gauge("ashlar_survives_disks", "How many more disks can be lost, any of them, with everything readable; -1 if something is not readable now.")
+	survivesDesc   = metrics.Gauge("ashlar_survives_disks", "How many more disks can be lost, any of them, before a stripe has too few pieces; -1 if something is not readable now.")
 	intactDesc     = metrics.Gauge("ashlar_survives_disks_whole", "What ashlar_survives_disks is when nothing is missing.")
 	hostsDesc      = metrics.Gauge("ashlar_survives_hosts", "How many more hosts can be lost, any of them, with everything readable; -1 if something is not readable now.")
 	zonesDesc      = metrics.Gauge("ashlar_survives_zones", "How many more zones can be lost, any of them, with everything readable; -1 if something is not readable now.")

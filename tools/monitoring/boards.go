@@ -5,7 +5,8 @@ package main
 var boards = []board{
 	{name: "cluster", title: "Ashlar / Cluster", panels: []panel{
 		{title: "Health status", kind: "stat", width: 6, name: true, queries: []string{`max without (instance) (ashlar_verdict) == 1`, `{{verdict}}`}},
-		{title: "Further disk failures tolerated", kind: "stat", width: 6, left: true, queries: []string{`min without (instance) (ashlar_survives_disks)`, `disks`}},
+		{title: "Further disk failures tolerated", kind: "stat", width: 6, left: true, queries: []string{
+			`min without (instance, class, domain) (ashlar_class_survives{domain="disk"})`, `disks`}},
 		{title: "Further host failures tolerated", kind: "stat", width: 6, left: true, queries: []string{`min without (instance) (ashlar_survives_hosts)`, `hosts`}},
 		{title: "Used", kind: "stat", width: 6, unit: "percentunit", queries: []string{
 			`max without (instance) (ashlar_stored_bytes) / max without (instance) (ashlar_usable_bytes)`, `used`}},
