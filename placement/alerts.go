@@ -76,6 +76,8 @@ func (q alertQuorum) Store(ctx context.Context, value []byte, revision int64) er
 
 func (q alertQuorum) Level() topology.Level { return q.Map().FeatureLevel() }
 
+func (q alertQuorum) Encrypts() bool { return q.Map().HidesNames() }
+
 func (q alertQuorum) Copy() string {
 	if m := q.Map(); m != nil {
 		return m.Alerts

@@ -65,6 +65,11 @@ var checks = map[string]func(string) error{
 // Keys returns all keys, sorted.
 func Keys() []string { return slices.Sorted(maps.Keys(checks)) }
 
+// HasSecret reports whether there is a password or a URL.
+func (s Settings) HasSecret() bool {
+	return cmp.Or(s[MailPassword], s[Webhook], s[Ntfy], s[Ping]) != ""
+}
+
 // CheckValues checks each value by itself. An error begins with the key.
 func (s Settings) CheckValues() error {
 	for _, key := range slices.Sorted(maps.Keys(s)) {

@@ -33,6 +33,8 @@ type Quorum interface {
 	Leads() bool
 	// Level is the cluster's feature level.
 	Level() topology.Level
+	// Encrypts reports whether the store's gateways have a keyring or a key server.
+	Encrypts() bool
 	// View may return a status that is up to ageMax old.
 	View(ctx context.Context, ageMax time.Duration) View
 	// Load returns the member's replica of the stored value, or nil. Store replaces the value of that revision.
@@ -205,6 +207,7 @@ func (a *Alerter) exchange(ctx context.Context) (replies [][]byte, silent []stri
 
 // Share takes in another member's share, and returns this member's.
 func (a *Alerter) Share(theirs []byte) []byte {
+	a.sealer.follow(a.cfg.Keyring, a.cfg.Log) // a command may need a file that was just created
 	a.sealer.hear(theirs)
 	a.adopt(theirs)
 	a.saveLedger()

@@ -32,6 +32,7 @@ type cluster struct {
 	stored      []byte
 	inMap       string
 	level       topology.Level
+	encrypts    bool
 	revision    int64
 	codes       []health.Code
 	gateways    []health.Gateway
@@ -79,6 +80,11 @@ func (c *cluster) locked(f func()) {
 func (c *cluster) Level() (level topology.Level) {
 	c.locked(func() { level = c.level })
 	return level
+}
+
+func (c *cluster) Encrypts() (encrypts bool) {
+	c.locked(func() { encrypts = c.encrypts })
+	return encrypts
 }
 
 func (c *cluster) Copy() (settings string) {

@@ -26,11 +26,14 @@ const keyGrace = 24 * time.Hour
 // borrowTimeout keeps a silent member from using up the time of a command.
 const borrowTimeout = time.Second
 
-// The remedies for settings that cannot be read now, or after the next restarts.
+const noKeyring = "no placement member reads a keyring with an sse-s3 key"
+
+// The remedies for settings that lack a key.
 const (
 	restoreKeyring = "put the keyring beside placement.toml, from a copy or with ashlar keyring recover"
 	lostRemedy     = restoreKeyring + "; if that does not help, name the destinations again with ashlar alert set, or run ashlar alert off"
-	keylessRemedy  = restoreKeyring + "; or repeat any setting with ashlar alert set, which then stores all of them unencrypted"
+	keylessRemedy  = restoreKeyring + "; or " + createKeyring
+	createKeyring  = "create one beside placement.toml with ashlar keyring add --keyring /etc/ashlar/keyring, and copy it to the other members"
 )
 
 // policy is what operators have decided. A value is never changed in place.
@@ -166,15 +169,20 @@ func (a *Alerter) copySettings(ctx context.Context, settings alert.Settings) {
 	}
 }
 
+// needsKey is false in a store whose operator has turned encryption off.
+func (a *Alerter) needsKey(s alert.Settings) bool { return s.HasSecret() && a.quorum.Encrypts() }
+
 func (a *Alerter) adoptPolicy(p policy, gone bool) {
+	const sealing = "sealing of the alert settings"
 	var f failure
 	switch {
 	case gone:
 		f = failure{Destination: "delivery of alerts", Next: lostRemedy,
 			Why: "their settings were lost with the placement members, or with the keyring that seals them"}
 	case len(p.Settings) > 0 && a.sealer.lacksFile() && a.Seals():
-		f = failure{Destination: "sealing of the alert settings", Next: keylessRemedy,
-			Why: "no placement member reads a keyring with an sse-s3 key, so alerts stop once all members have restarted"}
+		f = failure{Destination: sealing, Next: keylessRemedy, Why: noKeyring + ", so alerts stop once all members have restarted"}
+	case a.needsKey(p.Settings) && !a.Seals():
+		f = failure{Destination: sealing, Next: keylessRemedy, Why: noKeyring + ", so their password and URLs are stored unencrypted"}
 	}
 	a.mu.Lock()
 	if f.Why != a.mu.endangered.Why {
@@ -201,7 +209,8 @@ func (a *Alerter) command(ctx context.Context, to Writer, edit func(*policy) err
 	return a.Status(ctx), nil
 }
 
-// Set changes settings. With replace, it removes all others. It seals with no key that a restart would lose.
+// Set changes settings. With replace, it removes all others. It rejects settings that need a key if there is none.
+// Other settings stop using a key that a restart would lose.
 func (a *Alerter) Set(ctx context.Context, to Writer, changes alert.Settings, replace bool) (alert.Status, error) {
 	return a.command(ctx, to, func(p *policy) (err error) {
 		if replace {
@@ -210,7 +219,12 @@ func (a *Alerter) Set(ctx context.Context, to Writer, changes alert.Settings, re
 		if p.Settings, err = p.Settings.With(changes); err != nil {
 			return invalid("%w", err)
 		}
-		a.sealer.release()
+		switch {
+		case !a.needsKey(p.Settings):
+			a.sealer.release()
+		case !a.Seals():
+			return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("the password and the URLs would be stored unencrypted, because %s: %s", noKeyring, keylessRemedy))
+		}
 		return nil
 	})
 }

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"ashlar"
 	"ashlar/internal/secrets"
 	"ashlar/placement/alert"
 	"ashlar/placement/health"
@@ -181,7 +183,7 @@ func TestTheLossOfTheLastKeyringIsToldWhileAlertsWork(t *testing.T) {
 
 		holder.putKeyring()
 		c.expect(time.Hour, "NEW ALERT_FAILED "+keyless)
-		if got := c.first().Status(c.t.Context()).Failures; len(got) != 1 || !strings.Contains(got[0].Next, "alert set") {
+		if got := c.first().Status(c.t.Context()).Failures; len(got) != 1 || !strings.Contains(got[0].Next, "keyring add") {
 			t.Errorf("the status has %v", got)
 		}
 		c.set(alert.Settings{alert.Ntfy: "http://a/token"})
@@ -192,6 +194,48 @@ func TestTheLossOfTheLastKeyringIsToldWhileAlertsWork(t *testing.T) {
 		c.expect(10*minute, "RESOLVED QUORUM_LOST")
 		holder.putKeyring("second")
 		c.wantSealed("with a new keyring", "http://a/token")
+	})
+}
+
+// The gateways use a key server, a credential, or a keyring that no member reads.
+func TestAnEncryptedStoreAcceptsNoSecretWithoutAKey(t *testing.T) {
+	play(t, 3, func(c *cluster) {
+		c.locked(func() { c.encrypts = true })
+		c.expect(15*minute, "NEW ALERT_FAILED "+keyless)
+		if got := c.first().Status(c.t.Context()).Failures; len(got) != 1 || !strings.Contains(got[0].Error, "unencrypted") {
+			t.Errorf("with the settings of version 6, the status has %v", got)
+		}
+		relay := alert.Settings{alert.MailTo: "ops@example.org", alert.MailServer: "smtp.example.org:587"}
+		for _, secret := range []alert.Settings{
+			{alert.Webhook: "http://a/token"}, {alert.Ntfy: "http://a/token"}, {alert.Ping: "http://a/token"},
+			{alert.MailUser: "ann", alert.MailPassword: "token"},
+		} {
+			maps.Copy(secret, relay)
+			_, err := c.first().Set(c.t.Context(), c.first().quorum, secret, true)
+			if !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "keyring add") {
+				t.Errorf("%v: want a rejection with the remedy, got %v", secret, err)
+			}
+		}
+
+		c.members[2].putKeyring("first")
+		c.set(alert.Settings{alert.Ntfy: "http://a/topic"})
+		c.expect(15*minute, "RESOLVED ALERT_FAILED")
+		c.wantSealed("with a keyring", "http://a/topic")
+
+		c.putKeyrings()
+		c.expect(15*minute, "NEW ALERT_FAILED "+keyless)
+		c.set(alert.Settings{alert.Ntfy: "http://a/topic"})
+		c.wantSealed("after the loss of the keyring", "http://a/topic", keyless)
+		c.putKeyrings("second")
+		c.expect(15*minute, "RESOLVED ALERT_FAILED")
+		c.restartAll(func() {})
+		c.wantSealed("with a new keyring", "http://a/topic")
+
+		c.restartAll(func() { c.putKeyrings() })
+		c.must(c.first().Set(c.t.Context(), c.first().quorum, relay, true))
+		if got := c.members[0].failures(); got != nil {
+			t.Errorf("without a secret: %q", got)
+		}
 	})
 }
 
