@@ -148,12 +148,20 @@ func (m *monitor) admit(off int64, bytes int, effort diskstate.Effort) error {
 	if a, found := m.mu.suspected.overlapping(off, bytes); found {
 		return m.badBlockError(health.Read, a.lastAt, errSkipped)
 	}
-	sound := len(m.mu.suspected) == 0 && len(m.mu.bad) == 0
-	if effort >= diskstate.WithinBudget && m.mu.budget.exhausted(m.now()) || effort == diskstate.SoundDriveOnly && !sound {
+	if effort >= diskstate.WithinBudget && m.mu.budget.exhausted(m.now()) || effort == diskstate.SoundDriveOnly && !m.soundLocked() {
 		return m.declinedError()
 	}
 	return nil
 }
+
+// sound reports whether the drive has neither a bad block nor a suspected area.
+func (m *monitor) sound() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.soundLocked()
+}
+
+func (m *monitor) soundLocked() bool { return len(m.mu.suspected) == 0 && len(m.mu.bad) == 0 }
 
 func (m *monitor) declinedError() error {
 	return ashlar.E("diskmgr: read", m.subject, ashlar.Busy, diskstate.ErrDeclined)

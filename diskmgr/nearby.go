@@ -2,7 +2,8 @@ package diskmgr
 
 // A read that the drive has received cannot be recalled. Bad sectors lie together, as do the pieces that clients read
 // together, so a queue of such reads would fail one after the other and stop the drive for that long. A read
-// that has other sources therefore waits here for those nearby, if the drive would serve them in turn anyway.
+// that has other sources therefore waits here for a nearby one that may be failing. On a hard disk with bad places,
+// that is any. Waiting costs a seek, so a sound hard disk gets all reads as long as it makes progress.
 
 import (
 	"slices"
@@ -28,6 +29,7 @@ type underway struct {
 	mu      sync.Mutex
 	reads   []*read
 	typical time.Duration // a moving average of their times
+	lastEnd time.Time
 }
 
 type read struct {
@@ -37,17 +39,21 @@ type read struct {
 }
 
 // enter adds a read. If that should wait for another, it returns the end and the age of that one instead.
-func (u *underway) enter(off int64, bytes int, effort diskstate.Effort, now time.Time) (own *read, ended <-chan struct{}, age time.Duration) {
+func (u *underway) enter(off int64, bytes int, effort diskstate.Effort, sound bool, now time.Time) (own *read, ended <-chan struct{}, age time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	seeks := u.rotating && u.typical >= seekingFrom
 	for _, r := range u.reads {
 		near := r.from-nearbyBytes < off+int64(bytes) && off < r.to+nearbyBytes
-		if effort != diskstate.FullEffort && near && (seeks || now.Sub(r.began) >= doubtfulFrom) {
+		age := now.Sub(r.began)
+		if seeks && sound { // until the last one ended, it was only queued
+			age = min(age, now.Sub(u.lastEnd))
+		}
+		if effort != diskstate.FullEffort && near && (seeks && !sound || age >= doubtfulFrom) {
 			if r.ended == nil {
 				r.ended = make(chan struct{})
 			}
-			return nil, r.ended, now.Sub(r.began)
+			return nil, r.ended, age
 		}
 	}
 	own = &read{from: off, to: off + int64(bytes), began: now}
@@ -60,6 +66,7 @@ func (u *underway) leave(own *read, now time.Time) {
 	defer u.mu.Unlock()
 	u.reads = slices.DeleteFunc(u.reads, func(r *read) bool { return r == own })
 	u.typical += (min(now.Sub(own.began), 4*seekingFrom) - u.typical) / 8
+	u.lastEnd = now
 	if own.ended != nil {
 		close(own.ended)
 	}
@@ -71,7 +78,7 @@ func (m *monitor) awaitTurn(off int64, bytes int, effort diskstate.Effort) (*rea
 		if err := m.admit(off, bytes, effort); err != nil {
 			return nil, err
 		}
-		own, ended, age := m.underway.enter(off, bytes, effort, m.now())
+		own, ended, age := m.underway.enter(off, bytes, effort, m.sound(), m.now())
 		switch {
 		case own != nil:
 			return own, nil
