@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -181,4 +182,33 @@ func TestAWriteToASuspectedAreaIsReadBackAfterARestart(t *testing.T) {
 	if _, err := m.WriteAt(buf, s.from); err != nil || m.admit(s.from, len(buf), diskstate.SkipSuspected) != nil {
 		t.Errorf("a write to a replaced sector returns %v, and leaves %v suspected", err, disk.Suspected())
 	}
+}
+
+func TestARestingDriveTriesASingleBlockOnce(t *testing.T) {
+	m, s := scratchedMonitor(ashlar.GiB, 30*time.Second)
+	for n, want := range []int{2, 3, 4} {
+		_, err := m.ReadAt(make([]byte, 4096), s.from+int64(n)*256*ashlar.MiB)
+		if !errors.Is(err, diskstate.ErrBadBlock) || s.failures != want || len(m.mu.bad) != n+1 {
+			t.Errorf("read %d returns %v, after %d failures and with the bad blocks %v", n, err, s.failures, m.mu.bad)
+		}
+	}
+}
+
+func TestAReadThatFailsBehindAKnownBadBlockIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := failingInTurn{&scratched{from: ashlar.GiB, to: 8 * ashlar.GiB}, make(chan struct{}, 1)}
+		m := rotatingMonitor(d)
+		var reports atomic.Int32
+		m.mediaError = func(MediaError) { reports.Add(1) }
+		(&Disk{monitor: m}).SetBadBlocks([]int64{d.from})
+		var readers sync.WaitGroup
+		for n := range int64(queueDepth) {
+			readers.Go(func() { m.read(make([]byte, 4096), d.from+n*ashlar.GiB, diskstate.WithinBudget) })
+			time.Sleep(time.Millisecond)
+		}
+		readers.Wait()
+		if d.failures != queueDepth || reports.Load() != 1 {
+			t.Errorf("%d reads have failed, and %d were reported", d.failures, reports.Load())
+		}
+	})
 }

@@ -8,8 +8,10 @@ package diskmgr
 // are slow, it does that only for a reader without another source: see budget.go.
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -52,6 +54,7 @@ func (m *monitor) read(p []byte, off int64, effort diskstate.Effort) (int, error
 		return m.readInParts(p, off)
 	}
 	var queued bool
+	resting := m.admit(0, 0, diskstate.WithinBudget) != nil
 	n, err := m.run(health.Read, off, len(p), func() (n int, err error) {
 		n, queued, err = m.readCharged(p, off)
 		return n, err
@@ -65,6 +68,9 @@ func (m *monitor) read(p []byte, off int64, effort diskstate.Effort) (int, error
 	// A reset of the link fails all reads in the queue, so only the first failure of a stall shows a bad place.
 	if effort != diskstate.FullEffort && queued && m.admit(0, 0, diskstate.WithinBudget) != nil {
 		if err := m.admit(off, len(p), effort); err != nil {
+			if errors.Is(err, diskstate.ErrDeclined) && m.isFirstUnrepeated(own.began) {
+				m.mediaError(MediaError{Offset: off})
+			}
 			return 0, err
 		}
 		if err = m.probeRead(p, off); err == nil {
@@ -78,11 +84,27 @@ func (m *monitor) read(p []byte, off int64, effort diskstate.Effort) (int, error
 			return 0, m.badBlockError(health.Read, off, err)
 		}
 	}
+	if resting && !queued && len(p) == m.BlockBytes() { // there is no budget for a second try, and nothing to search
+		m.remember(off)
+		return 0, m.badBlockError(health.Read, off, err)
+	}
 	defer m.searches.begin(off, len(p))()
 	if n, err = m.readInParts(p, off); err == nil {
 		m.mediaError(MediaError{Offset: off})
 	}
 	return n, err
+}
+
+// isFirstUnrepeated reports whether a failed read that is not repeated is the first such one of its stall. That one
+// is reported, because the stall may have begun at a known bad block, which is not.
+func (m *monitor) isFirstUnrepeated(began time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if began.Before(m.mu.unrepeated) {
+		return false
+	}
+	m.mu.unrepeated = m.now()
+	return true
 }
 
 // checkBadBlocks fails if a range has a bad block. It tries those again whose time has come.

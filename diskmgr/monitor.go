@@ -35,10 +35,11 @@ type monitor struct {
 
 	mu struct {
 		sync.Mutex
-		machine   *health.Machine
-		bad       badBlocks
-		budget    budget
-		suspected areas
+		machine    *health.Machine
+		bad        badBlocks
+		budget     budget
+		suspected  areas
+		unrepeated time.Time // see isFirstUnrepeated
 	}
 }
 
