@@ -18,7 +18,7 @@ var blankBoundary [footerBytes + 3*format.BlockBytesMax]byte
 // so a rebuild needs one device request for each segment.
 type boundary struct {
 	off  int64         // on the device
-	data func() []byte // nil if the read failed
+	data func() []byte // nil if the read failed or was skipped
 }
 
 // boundaryBefore reads nothing until the bytes are needed. The anchors' areas lie before the
@@ -33,7 +33,7 @@ func (l *Log) boundaryBefore(ctx context.Context, i int) boundary {
 	return boundary{off, func() []byte {
 		if <-first {
 			defer close(first)
-			if buf, p, err := l.fetch(ctx, off, before+3*block); err == nil {
+			if buf, p, err := l.fetch(skippingSuspected(ctx), off, before+3*block); err == nil {
 				if data = blankBoundary[:len(p)]; !bytes.Equal(p, data) {
 					data = bytes.Clone(p)
 				}

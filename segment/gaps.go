@@ -8,9 +8,6 @@ import (
 	"ashlar/segment/format"
 )
 
-// burstBlocks adjacent bad blocks are a burst, of which a scan does not try every block.
-const burstBlocks = 8
-
 // extent is the bytes [from, to) of a segment.
 type extent struct{ from, to int64 }
 
@@ -20,32 +17,16 @@ func (all extents) overlap(from, to int64) bool {
 	return slices.ContainsFunc(all, func(e extent) bool { return max(e.from, from) < min(e.to, to) })
 }
 
-// skipFailed returns where a search continues after the block at pos has failed with err. Each failure
-// takes a drive seconds, so in a burst the steps grow until a read succeeds, and then go back to its end.
+// skipFailed notes that the block at pos has failed with err, and returns the next one.
 func (w *window) skipFailed(pos int64, err error) int64 {
 	pos &^= w.block - 1
-	if !isBadBlock(err) {
-		return pos + w.block
+	if isBadBlock(err) {
+		if n := len(w.bad); n == 0 || w.bad[n-1].to < pos {
+			w.bad = append(w.bad, extent{from: pos})
+		}
+		w.bad[len(w.bad)-1].to = pos + w.block
 	}
-	if n := len(w.bad); n == 0 || w.bad[n-1].to < pos {
-		w.bad = append(w.bad, extent{from: pos})
-	}
-	burst := &w.bad[len(w.bad)-1]
-	burst.to = pos + w.block
-	if burst.to-burst.from < burstBlocks*w.block {
-		return burst.to
-	}
-	p := aligned(int(w.block), int(w.block))
-	end := burst.to
-	for end < w.limit && isBadBlock(w.read(p, end)) {
-		burst.to = end + w.block
-		end = min(format.AlignUp(end+(end-burst.from)/2, w.block), w.limit)
-	}
-	for end > burst.to && !isBadBlock(w.read(p, end-w.block)) {
-		end -= w.block
-	}
-	burst.to = end
-	return end
+	return pos + w.block
 }
 
 // chain follows the headers of a segment, each of which says where the next one is.

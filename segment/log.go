@@ -179,6 +179,7 @@ type Log struct {
 	sequenceOffset uint64
 	// checkOutage is called after a failed read. It is nil except during Open: see unreadable.go.
 	checkOutage func(context.Context)
+	bursts      *bursts // likewise nil except during Open
 
 	// closing is closed first; writers then drain their queues and end.
 	closing   chan struct{}

@@ -164,6 +164,8 @@ var errInconsistent = errors.New("the index does not match itself")
 func (r *recovery) run() error {
 	l := r.log
 	defer r.watchForOutage()()
+	l.bursts = newBursts(l)
+	defer func() { l.bursts = nil }()
 	if err := r.findAnchor(); err != nil {
 		return err
 	}
@@ -370,7 +372,7 @@ func (r *recovery) finish() error {
 
 func (r *recovery) writeFooter(s seal) error {
 	l := r.log
-	sum, err := segmentSum(l.window(r.ctx, s.segment), s.found.end)
+	sum, err := segmentSum(l.window(skippingSuspected(r.ctx), s.segment), s.found.end)
 	if err != nil {
 		// Unreadable spots stay so for the verifier; the records are listed all the same.
 		sum = 0

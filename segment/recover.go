@@ -30,27 +30,33 @@ func (v *verdict) failedReads() int { return v.unreadable - v.badHeaders - v.bad
 
 // segmentReader reads one segment with a deadline on each read.
 func (l *Log) segmentReader(ctx context.Context, i int) readSegment {
-	return func(p []byte, off int64) error {
-		var err error
-		for range readTries {
-			buf, q, e := l.fetch(ctx, l.offset(i)+off, int64(len(p)))
-			if e == nil {
-				copy(p, q)
-				putBuffer(buf)
-				return nil
-			}
-			if isBadBlock(e) {
-				return e
-			}
-			if l.checkOutage != nil && ctx.Err() == nil {
-				l.checkOutage(ctx)
-			}
-			if err = e; ctx.Err() != nil {
-				break
-			}
-		}
-		return err
+	if l.bursts != nil {
+		return l.bursts.reader(ctx, i)
 	}
+	return func(p []byte, off int64) error { return l.readWithTries(ctx, p, l.offset(i)+off) }
+}
+
+// readWithTries reads the device, and repeats a read that fails without a bad block.
+func (l *Log) readWithTries(ctx context.Context, p []byte, off int64) error {
+	var err error
+	for range readTries {
+		buf, q, e := l.fetch(ctx, off, int64(len(p)))
+		if e == nil {
+			copy(p, q)
+			putBuffer(buf)
+			return nil
+		}
+		if isBadBlock(e) {
+			return e
+		}
+		if l.checkOutage != nil && ctx.Err() == nil {
+			l.checkOutage(ctx)
+		}
+		if err = e; ctx.Err() != nil {
+			break
+		}
+	}
+	return err
 }
 
 // window is a view of segment i.
@@ -316,6 +322,9 @@ func (r *recovery) load(ctx context.Context, i int, v verdict, scanners chan str
 	}
 	w, release := l.borrowWindow(ctx, i)
 	defer release()
+	if r.isWritersSegment(i, v.life) {
+		w.read = l.sparingIndexed(ctx, i)
+	}
 	if !l.opt.hooks.direct {
 		defer w.readAhead()()
 	}

@@ -79,7 +79,7 @@ func (r *recovery) staysAside(i int, v verdict) (bool, error) {
 	return true, nil
 }
 
-// allBad tries those blocks of the ranges that a search would try, and reports whether each is bad.
+// allBad reports whether a search would find each block of the ranges bad.
 func (w *window) allBad(ranges extents) bool {
 	for _, e := range ranges {
 		for pos := e.from; pos < e.to; {

@@ -4,11 +4,13 @@ package segment
 //
 // A read has the diskstate.Effort of its context. The log treats a place that the device skips like a bad block: its
 // piece is reported, and stays where it is until it is appended again or deleted. The log's own scrub and compaction
-// skip suspected areas, and pause while the device declines reads. Open reads with full effort.
+// skip suspected areas, and pause while the device declines reads. Open skips them where the index lists the records.
+// It reads the rest with full effort: see bursts.go.
 
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"ashlar"
@@ -62,6 +64,29 @@ func (l *Log) admitRecord(ctx context.Context, x *row, off, bytes int64) error {
 		l.damagedRecord(*x, true)
 	}
 	return err
+}
+
+// sparingIndexed is segmentReader for the scan of a writer's segment. It skips suspected areas before the end of what
+// the index has. The pieces there stay listed, so a reader without another source can still try them.
+func (l *Log) sparingIndexed(ctx context.Context, i int) readSegment {
+	sparing, full := l.segmentReader(skippingSuspected(ctx), i), l.segmentReader(ctx, i)
+	if _, ok := l.dev.(SparingDevice); !ok {
+		return full
+	}
+	indexedEnd := sync.OnceValue(func() int64 { // it walks the whole index
+		end, _ := l.indexedEnd(ctx, i) // after an error nothing is skipped, and the sweep meets it again
+		return end
+	})
+	return func(p []byte, off int64) error {
+		err := l.admitRead(l.offset(i)+off, int64(len(p)), diskstate.SkipSuspected)
+		if err == nil {
+			err = sparing(p, off)
+		}
+		if isBadBlock(err) && off >= indexedEnd() {
+			return full(p, off)
+		}
+		return err
+	}
 }
 
 // resting reports whether the device has used up its time for failed reads.

@@ -64,7 +64,7 @@ func (c *compactor) restore(ctx context.Context, i, newest int) error {
 	l := c.log
 	_, entries, ok := l.readFooter(ctx, i)
 	if !ok { // the index lacks the originals of tombstones
-		entries = scan(l.window(ctx, i), l.life(i)).entries
+		entries = scan(newWindow(newBursts(l).reader(ctx, i), l.block, l.segBytes), l.life(i)).entries
 	}
 	if err := context.Cause(ctx); err != nil {
 		return l.fail("compact", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, err)

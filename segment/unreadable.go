@@ -66,16 +66,28 @@ func (r *recovery) knowsAllRecords(i int, c *contents) (bool, error) {
 	if !f.mayHideRecords(0) {
 		return true, nil
 	}
-	// A writer enters whole batches in order, so the index lacks nothing before its last record.
-	entries, err := l.indexed(r.ctx, i)
+	end, err := l.indexedEnd(r.ctx, i)
 	if r.ctx.Err() != nil {
 		return false, l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, context.Cause(r.ctx))
 	}
+	return end > 0 && !f.mayHideRecords(end), l.wrapIndex("open", "", err)
+}
+
+// isWritersSegment reports whether a known index has that life of segment i as a writer left it.
+func (r *recovery) isWritersSegment(i int, life format.Life) bool {
+	s := &r.log.table[i]
+	return r.known && s.is(segOpen) && !s.wasSetAside() && life == r.log.life(i)
+}
+
+// indexedEnd returns the end of the last batch that the index has in a writer's segment, or 0. A writer enters
+// whole batches in order, so the index lacks nothing before that.
+func (l *Log) indexedEnd(ctx context.Context, i int) (int64, error) {
+	entries, err := l.indexed(ctx, i)
 	if err != nil || len(entries) == 0 {
-		return false, l.wrapIndex("open", "", err)
+		return 0, err
 	}
 	last := entries[len(entries)-1]
-	return !f.mayHideRecords(format.AlignUp(int64(last.Offset)+last.TotalBytes(), int64(l.block))), nil
+	return format.AlignUp(int64(last.Offset)+last.TotalBytes(), int64(l.block)), nil
 }
 
 // enterDoubtful enters the pieces of last batches that have a bad block, so that their other cells can be

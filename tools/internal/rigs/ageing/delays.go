@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// openingFailuresMax bounds the failed reads of one opening, whose scan cannot skip what it does not know.
-const openingFailuresMax = 100
+// burstFailuresMax is how many failed reads an opening gets to find both ends of a bad area, in growing steps.
+const burstFailuresMax = 20
 
 // mapLag is how long a disk that has been opened may be missing from the cluster map.
 const mapLag = 5 * time.Second
@@ -32,9 +32,19 @@ func (d *Drive) endOpeningLocked() {
 
 // delayOpeningLocked notes a failed read.
 func (d *Drive) delayOpeningLocked() {
-	if time.Now().Before(d.opening.until) && d.opening.failures < openingFailuresMax {
+	if time.Now().Before(d.opening.until) && d.opening.failures < burstFailuresMax+d.unreadableHeadersLocked() {
 		d.opening = opening{time.Now().Add(d.retryTime + serveLag), d.opening.failures + 1}
 	}
+}
+
+// unreadableHeadersLocked counts the segments that begin with a bad block. An opening must try each that may be in use.
+func (d *Drive) unreadableHeadersLocked() (n int) {
+	for off := int64(firstSegment); off < d.dataEnd(); off += d.segmentBytes {
+		if d.defects[off/blockBytes].unreadable() {
+			n++
+		}
+	}
+	return n
 }
 
 // delayedOpeningLocked reports whether bad sectors may still have kept the drive from serving at that time.

@@ -21,7 +21,7 @@
 // A read must succeed at its first attempt, unless a server has just restarted, or the object needs a drive
 // that is slow or has just returned. Then it may be repeated for 90 seconds, or for
 // 10 minutes after a restart with slow or damaged drives, or after a damaged drive has returned. A drive that is
-// being opened also gets the time of up to 100 failed reads.
+// being opened also gets the time of up to 20 failed reads, and of one for each segment whose header is unreadable.
 //
 // The first rule has one exception. A single server that starts without more than m of its drives may
 // lack every copy of the journal's end. It cannot rule out that its metadata has gone back in time, so
