@@ -320,6 +320,10 @@ func (d *disks) openLog(ctx context.Context, s *slot, disk *diskmgr.Disk) (*segm
 	state, _, _ := disk.Health()
 	opt.ReadOnly, opt.Damaged = state >= diskhealth.Fenced, s.noteDamage
 	opt.LastRun, opt.SetBack = s.faults.Run()
+	opt.KeepRun = func(run uint64, setBack bool) {
+		s.faults.SetRun(run, setBack)
+		d.saveFaults(s)
+	}
 	d.adaptToDirectory(disk, &opt)
 	if d.machine.LogOptions != nil {
 		d.machine.LogOptions(&opt)
@@ -328,10 +332,6 @@ func (d *disks) openLog(ctx context.Context, s *slot, disk *diskmgr.Disk) (*segm
 	d.rebuilding(s, 0, 0)
 	if err != nil {
 		return nil, errors.Join(err, disk.Close())
-	}
-	if wal.Run() != 0 {
-		s.faults.SetRun(wal.Run(), wal.SetBackFrom() > wal.Sequence())
-		d.saveFaults(s)
 	}
 	if disk.Space() != nil {
 		d.noteOpening(label)

@@ -40,7 +40,7 @@ type burst struct {
 // bursts are those that a search has met. It is safe for concurrent use.
 type bursts struct {
 	log *Log
-	// turn is held to follow a burst, and for any read while the drive rests. So each reader knows of earlier failures.
+	// turn is held to follow a burst, and for any read once the budget is exhausted. So each reader knows of earlier failures.
 	turn chan struct{}
 	mu   struct {
 		sync.Mutex

@@ -209,6 +209,9 @@ func (r *recovery) run() error {
 	if err := r.writeAnchor(); err != nil {
 		return err
 	}
+	if l.opt.KeepRun != nil {
+		l.opt.KeepRun(l.run, l.SetBackFrom() > l.Sequence())
+	}
 	return r.settle()
 }
 

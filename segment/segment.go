@@ -211,6 +211,9 @@ type Options struct {
 	LastRun uint64
 	// SetBack makes the log report that it was set back, because the report of an earlier run was not received.
 	SetBack bool
+	// KeepRun, if set, stores LastRun and SetBack for the next Open. A writable Open calls it before the index gets
+	// the run, because the index then shows no set-back.
+	KeepRun func(run uint64, setBack bool)
 	// Progress, if set, is told now and then how far a rebuild of the index has
 	// come, in segments, and once when it is over. It must not block.
 	Progress func(done, total int)

@@ -131,7 +131,7 @@ func (s *segment) wasSetAside() bool {
 
 // reportAsSetBack makes the log count as set back after the search of a segment that is set aside, or was
 // until now. The first may hide pieces, and the second may have revealed deletes. Either way, sequenceGap
-// hides a real set-back. It does the same for a copy of the device that may lack any record.
+// hides a real set-back. It does the same for a copy of the device whose missing records are unknown.
 // The number is beyond the reach of this run, so that no append can hide the decrease.
 // A read-only log leaves the report to the next writable one: it notes no search, so that one repeats it.
 func (r *recovery) reportAsSetBack() {

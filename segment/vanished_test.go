@@ -71,3 +71,19 @@ func TestTheSameDeviceIsNoOtherCopy(t *testing.T) {
 		}
 	}
 }
+
+func TestASetBackIsKeptBeforeTheIndexForgetsIt(t *testing.T) {
+	d := newDisk(t)
+	original := d.dev
+	d.restart(d.dev.Snapshot(100), true)
+	var keptRun uint64
+	var keptSetBack bool
+	d.opt.KeepRun = func(run uint64, setBack bool) { keptRun, keptSetBack = run, setBack }
+	d.restart(original, true)
+	if keptRun != d.log.Run() || !keptSetBack {
+		t.Fatalf("it kept the run %d of %d, and the set-back: %t", keptRun, d.log.Run(), keptSetBack)
+	}
+	d.opt.SetBack = keptSetBack // the quorum has not heard of it
+	d.restart(original, true)
+	d.wantSetBack(1)
+}

@@ -33,7 +33,7 @@ type Quorum interface {
 	Leads() bool
 	// Level is the cluster's feature level.
 	Level() topology.Level
-	// Encrypts reports whether the store's gateways have a keyring or a key server.
+	// Encrypts reports whether the cluster has stored a key of a gateway's keyring or key server.
 	Encrypts() bool
 	// View may return a status that is up to ageMax old.
 	View(ctx context.Context, ageMax time.Duration) View
