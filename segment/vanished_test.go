@@ -15,7 +15,8 @@ func (d *disk) restart(dev *simdev.Device, withIndex bool) {
 	if run := d.log.Run(); run != 0 {
 		d.opt.LastRun = run
 	}
-	if d.dev = dev; !withIndex {
+	d.dev = dev
+	if !withIndex {
 		d.fs = vfs.NewMem()
 		d.opt.hooks.fs = d.fs
 	}
