@@ -221,6 +221,7 @@ type dataArea struct {
 	monitor *monitor
 	off     int64 // on the device
 	efforts [diskstate.SoundDriveOnly + 1]*blockdev.Range
+	trials  *blockdev.Range
 }
 
 // withEffort is a monitor whose reads have one effort.
@@ -231,6 +232,13 @@ type withEffort struct {
 
 func (w withEffort) ReadAt(p []byte, off int64) (int, error) { return w.read(p, off, w.effort) }
 
+// withTrials is a monitor whose writes are expected to fail.
+type withTrials struct{ *monitor }
+
+func (w withTrials) WriteAt(p []byte, off int64) (int, error) {
+	return w.write(p, off, health.Expected)
+}
+
 func newDataArea(m *monitor, off, bytes int64, block int) (_ *dataArea, err error) {
 	d := &dataArea{monitor: m, off: off}
 	for effort := range d.efforts {
@@ -240,13 +248,16 @@ func newDataArea(m *monitor, off, bytes int64, block int) (_ *dataArea, err erro
 		}
 	}
 	d.Range = d.efforts[diskstate.FullEffort]
-	return d, nil
+	d.trials, err = blockdev.NewRange(withTrials{m}, off, bytes, block)
+	return d, err
 }
 
-// ReadWith, Admit and Suspicions implement segment.SparingDevice.
+// ReadWith, TryWriteAt, Admit and Suspicions implement segment.SparingDevice.
 func (d *dataArea) ReadWith(p []byte, off int64, effort diskstate.Effort) (int, error) {
 	return d.efforts[effort].ReadAt(p, off)
 }
+
+func (d *dataArea) TryWriteAt(p []byte, off int64) (int, error) { return d.trials.WriteAt(p, off) }
 
 func (d *dataArea) Admit(off, bytes int64, effort diskstate.Effort) error {
 	return d.monitor.admit(d.off+off, int(bytes), effort)

@@ -55,7 +55,7 @@ func (m *monitor) read(p []byte, off int64, effort diskstate.Effort) (int, error
 	}
 	var queued bool
 	resting := m.admit(0, 0, diskstate.WithinBudget) != nil
-	n, err := m.run(health.Read, off, len(p), func() (n int, err error) {
+	n, err := m.run(health.Read, health.Local, off, len(p), func() (n int, err error) {
 		n, queued, err = m.readCharged(p, off)
 		return n, err
 	})

@@ -186,6 +186,20 @@ func TestTheExtentOfAFaultDecidesTheState(t *testing.T) {
 	}
 }
 
+func TestFailedTrialsDoNotFenceADisk(t *testing.T) {
+	d, w := wornDisk(t)
+	mark(w.unwritable, label.AreaBytes, 100*sector)
+	dev := d.Device().(interface {
+		TryWriteAt([]byte, int64) (int, error)
+	})
+	for i := range int64(100) {
+		if _, err := dev.TryWriteAt(blockdev.Aligned(sector), i*sector); !errors.Is(err, diskstate.ErrBadBlock) {
+			t.Fatalf("trial %d: %v", i, err)
+		}
+	}
+	wantState(t, d, health.Good)
+}
+
 func TestACopyThatMissedAnUpdateIsNoOtherOwner(t *testing.T) {
 	d, w := wornDisk(t)
 	places := d.Label().Places()

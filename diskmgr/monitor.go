@@ -53,8 +53,10 @@ func newMonitor(under blockdev.IO, subject string, l label.Label, o *OpenOptions
 }
 
 // WriteAt implements blockdev.IO.
-func (m *monitor) WriteAt(p []byte, off int64) (int, error) {
-	n, err := m.run(health.Write, off, len(p), func() (int, error) { return m.IO.WriteAt(p, off) })
+func (m *monitor) WriteAt(p []byte, off int64) (int, error) { return m.write(p, off, health.Local) }
+
+func (m *monitor) write(p []byte, off int64, failure health.Outcome) (int, error) {
+	n, err := m.run(health.Write, failure, off, len(p), func() (int, error) { return m.IO.WriteAt(p, off) })
 	return n, m.checkWrite(off, len(p), err)
 }
 
@@ -82,7 +84,7 @@ func (m *monitor) Writes() (start func(p []byte, off int64), wait func() error) 
 	wait = func() error {
 		err := end()
 		if bytes > 0 {
-			err = m.end(health.Write, ticket, from, bytes, err)
+			err = m.end(health.Write, health.Local, ticket, from, bytes, err)
 			err = m.checkWrite(from, int(to-from), err)
 		}
 		return err
@@ -92,7 +94,7 @@ func (m *monitor) Writes() (start func(p []byte, off int64), wait func() error) 
 
 // Flush implements blockdev.IO.
 func (m *monitor) Flush() error {
-	_, err := m.run(health.Flush, 0, 0, func() (int, error) { return 0, m.IO.Flush() })
+	_, err := m.run(health.Flush, health.Local, 0, 0, func() (int, error) { return 0, m.IO.Flush() })
 	return err
 }
 
@@ -107,13 +109,13 @@ func (m *monitor) Discard(off, length int64) error {
 	return m.IO.Discard(off, length)
 }
 
-func (m *monitor) run(op health.Op, off int64, bytes int, call func() (int, error)) (int, error) {
+func (m *monitor) run(op health.Op, failure health.Outcome, off int64, bytes int, call func() (int, error)) (int, error) {
 	if err := m.allowed(op); err != nil {
 		return 0, err
 	}
 	ticket := m.begin(op)
 	n, err := call()
-	return n, m.end(op, ticket, off, bytes, err)
+	return n, m.end(op, failure, ticket, off, bytes, err)
 }
 
 func (m *monitor) begin(op health.Op) health.Ticket {
@@ -126,14 +128,14 @@ func (m *monitor) fence(why string) {
 	m.apply(func(h *health.Machine) { h.Fence(why, m.now()) })
 }
 
-// end accounts for an I/O that ended with err, and returns what its caller is told.
-func (m *monitor) end(op health.Op, ticket health.Ticket, off int64, n int, err error) error {
+// end accounts for an I/O that ended with err, and returns what its caller is told. A media error counts as failure.
+func (m *monitor) end(op health.Op, failure health.Outcome, ticket health.Ticket, off int64, n int, err error) error {
 	if ashlar.Is(err, ashlar.Full) {
 		m.outOfSpace.Store(true)
 	}
 	outcome := outcomeOf(op, err)
 	if outcome == health.Error {
-		outcome = health.Local // until other places fail too: see media.go
+		outcome = failure // until other places fail too: see media.go
 	}
 	m.apply(func(h *health.Machine) { h.End(ticket, off, n, outcome, m.now()) })
 	if err == nil && op != health.Read {

@@ -93,7 +93,7 @@ func (l *Log) admit(ctx context.Context, key Key, bytes int64, urgent bool) erro
 // an intact disk as failed.
 func (l *Log) writeAt(p []byte, off int64) error {
 	for n := 0; ; n++ {
-		_, err := l.dev.WriteAt(p, off)
+		_, err := l.writeDevice(p, off)
 		if l.opt.Space == nil || !ashlar.Is(err, ashlar.Full) || isClosed(l.closing) {
 			return err
 		}

@@ -22,6 +22,8 @@ import (
 type SparingDevice interface {
 	// ReadWith is ReadAt with less than full effort.
 	ReadWith(p []byte, off int64, effort diskstate.Effort) (int, error)
+	// TryWriteAt is WriteAt for a place that may be bad. No number of bad blocks that it meets fences the device.
+	TryWriteAt(p []byte, off int64) (int, error)
 	// Admit returns the error with which ReadWith would skip or decline a range now. It does no I/O.
 	Admit(off, bytes int64, effort diskstate.Effort) error
 	// Suspicions grows whenever more of the device may have become suspected.
@@ -48,6 +50,17 @@ func (l *Log) readDevice(ctx context.Context, p []byte, off int64) (int, error) 
 		return dev.ReadWith(p, off, diskstate.EffortOf(ctx))
 	}
 	return l.dev.ReadAt(p, off)
+}
+
+// writeDevice only tries the writes that free or test a segment. They go through all of a bad area, and on an idle
+// disk no other write between them shows that the rest of it works.
+func (l *Log) writeDevice(p []byte, off int64) (int, error) {
+	if dev, ok := l.dev.(SparingDevice); ok && off >= l.offset(0) && off < l.offset(len(l.table)) {
+		if s := &l.table[(off-l.offset(0))/l.segBytes]; s.is(segFreeing) || s.marked(markQuarantined) {
+			return dev.TryWriteAt(p, off)
+		}
+	}
+	return l.dev.WriteAt(p, off)
 }
 
 func (l *Log) admitRead(off, bytes int64, effort diskstate.Effort) error {

@@ -2,7 +2,9 @@ package segment
 
 import (
 	"bytes"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"ashlar"
 	"ashlar/internal/diskstate"
@@ -15,6 +17,8 @@ type suspecting struct {
 }
 
 func (d suspecting) Suspicions() uint64 { return 1 }
+
+func (d suspecting) TryWriteAt(p []byte, off int64) (int, error) { return d.WriteAt(p, off) }
 
 func (d suspecting) Admit(off, bytes int64, effort diskstate.Effort) error {
 	if effort != diskstate.FullEffort && (extents{d.extent}).overlap(off, off+bytes) {
@@ -35,11 +39,7 @@ func TestASkippedPieceIsReportedKeptAndReadAsALastResort(t *testing.T) {
 		d.put(1, 1, 15_000)
 		r := d.put(2, 1, 15_000)
 		at := d.place(r) + 8000
-		d.log.Close()
-		var err error
-		if d.log, err = Open(d.Context(), suspecting{d.worn, extent{at, at + 1}}, d.opt); err != nil {
-			d.Fatal(err)
-		}
+		d.openOn(suspecting{d.worn, extent{at, at + 1}})
 		d.log.reportSkipped(d.Context(), &skipped{})
 		if reports := d.takeReports(); len(reports) != 1 || reports[0].Piece.Key != r.Key {
 			d.Errorf("before anybody reads it: %+v", reports)
@@ -57,4 +57,66 @@ func TestASkippedPieceIsReportedKeptAndReadAsALastResort(t *testing.T) {
 			d.Errorf("the last resort: %v", err)
 		}
 	})
+}
+
+// countingFailures counts the writes that fail, by method.
+type countingFailures struct {
+	suspecting
+	writes, trials atomic.Int32
+}
+
+func (d *countingFailures) WriteAt(p []byte, off int64) (int, error) {
+	return d.write(p, off, &d.writes)
+}
+
+func (d *countingFailures) TryWriteAt(p []byte, off int64) (int, error) {
+	return d.write(p, off, &d.trials)
+}
+
+func (d *countingFailures) write(p []byte, off int64, failures *atomic.Int32) (int, error) {
+	n, err := d.Device.WriteAt(p, off)
+	if err != nil {
+		failures.Add(1)
+	}
+	return n, err
+}
+
+func (d *wornDisk) openOn(dev Device) {
+	d.Helper()
+	d.log.Close()
+	var err error
+	if d.log, err = Open(d.Context(), dev, d.opt); err != nil {
+		d.Fatal(err)
+	}
+}
+
+func TestOnlyTheWritesOfRecordsCountAgainstADiskWithABadArea(t *testing.T) {
+	for _, headersToo := range []bool{false, true} {
+		withWornDisk(t, 8, damageSegment, func(d *wornDisk) {
+			r := d.put(1, 1, 15_000)
+			dev := &countingFailures{suspecting: suspecting{Device: d.worn}}
+			d.openOn(dev)
+			from := d.place(r)
+			if headersToo {
+				from = d.log.offset(0)
+			}
+			d.worn.spoil(ruined, from, d.log.offset(1))
+			d.wantKind(ashlar.Corrupt, r)
+			if err := d.log.Delete(d.Context(), r.Key); err != nil {
+				d.Fatal(err)
+			}
+			for round := range 2 {
+				d.compact()
+				if writes, trials := dev.writes.Load(), dev.trials.Swap(0); writes > 0 || trials == 0 {
+					d.Errorf("bad headers: %t, round %d: %d writes and %d trials have failed", headersToo, round, writes, trials)
+				}
+				time.Sleep(retestMax)
+			}
+			at := d.place(d.put(2, 1, 100))
+			d.worn.spoil(ruined, at+4096, at+8192)
+			if d.put(3, 1, 15_000); dev.writes.Load() == 0 {
+				d.Errorf("bad headers: %t: the failed write of a record was a trial", headersToo)
+			}
+		})
+	}
 }

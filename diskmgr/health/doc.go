@@ -27,7 +27,7 @@
 //
 // A failed read or write with the outcome Local counts for none of these rules:
 // its caller tests known good places, and reports those that fail as Error. Only
-// 64 such writes in a row fence the disk.
+// 64 such writes in a row fence the disk. Those with the outcome Expected never do.
 //
 // Two failures are at different places if the ranges that were read or written
 // do not overlap: one bad sector may fail any number of I/Os around it.

@@ -46,6 +46,7 @@ const (
 	ReadOnly         // the device refuses writes
 	Ignored          // the caller's mistake or a bound above the device: says nothing of it
 	Local            // like Error, but the caller tests the rest of the device itself
+	Expected         // like Local, of a write that tests a place which may be bad
 )
 
 // Limits are the bounds of the rules in the package comment.
@@ -184,6 +185,7 @@ func (m *Machine) judgeError(op Op, at place, outcome Outcome, now time.Time) {
 		m.worsen(Fenced, "the device rejects writes: it is read-only", now)
 	case op == Flush:
 		m.worsen(Fenced, "a flush failed; what was written since the last good one may be lost", now)
+	case outcome == Expected:
 	case outcome != Local:
 		m.countError(op, at, now)
 	case op == Write:
