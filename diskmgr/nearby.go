@@ -79,16 +79,15 @@ func (m *monitor) awaitTurn(off int64, bytes int, effort diskstate.Effort) (*rea
 			return nil, err
 		}
 		own, ended, age := m.underway.enter(off, bytes, effort, m.sound(), m.now())
-		switch {
-		case own != nil:
+		if own != nil {
 			return own, nil
-		case effort < diskstate.WithinBudget:
-			<-ended
-			continue
 		}
 		select {
 		case <-ended:
 		case <-time.After(failedBurst - age): // should that read fail, the budget is exhausted
+			if effort == diskstate.SkipSuspected {
+				return nil, &diskstate.Postponed{Until: ended}
+			}
 			return nil, m.declinedError()
 		}
 	}

@@ -1,6 +1,7 @@
 package diskmgr
 
 import (
+	"errors"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -105,4 +106,27 @@ func TestNearbyReadsDoNotQueueBehindOneThatMayFail(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAReadIsPostponedUntilAStalledOneEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := failingInTurn{&scratched{from: ashlar.GiB, to: ashlar.GiB + 4096}, make(chan struct{}, 1)}
+		m, began := rotatingMonitor(d), time.Now()
+		var stalled sync.WaitGroup
+		defer stalled.Wait()
+		stalled.Go(func() { m.read(make([]byte, 4096), d.from, diskstate.WithinBudget) })
+		time.Sleep(doubtfulFrom)
+		read := func() error {
+			_, err := m.read(make([]byte, 4096), d.from+8*ashlar.MiB, diskstate.SkipSuspected)
+			return err
+		}
+		postponed, ok := errors.AsType[*diskstate.Postponed](read())
+		if !ok || time.Since(began) > failedBurst {
+			t.Fatalf("after %v, the read is postponed: %t", time.Since(began), ok)
+		}
+		<-postponed.Until
+		if err := read(); err != nil {
+			t.Error(err)
+		}
+	})
 }

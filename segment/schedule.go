@@ -2,9 +2,11 @@ package segment
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"ashlar"
+	"ashlar/internal/diskstate"
 	"ashlar/segment/internal/sched"
 )
 
@@ -69,6 +71,12 @@ func (w *writer) storeInTurn(f *flight) error {
 func (l *Log) readInTurns(ctx context.Context, r *sched.Request, p []byte) error {
 	for {
 		_, err := l.readDevice(ctx, p[:r.Granted()], r.Off)
+		if postponed, ok := errors.AsType[*diskstate.Postponed](err); ok {
+			if err := l.stepAside(ctx, r, postponed.Until); err != nil {
+				return err
+			}
+			continue
+		}
 		p = p[r.Granted():]
 		if err != nil || len(p) == 0 {
 			l.queue.Done(r)
@@ -77,5 +85,16 @@ func (l *Log) readInTurns(ctx context.Context, r *sched.Request, p []byte) error
 		if err := l.queue.Next(ctx, r); err != nil {
 			return err
 		}
+	}
+}
+
+// stepAside ends the turn of a request, and gets it another once until is closed.
+func (l *Log) stepAside(ctx context.Context, r *sched.Request, until <-chan struct{}) error {
+	l.queue.Done(r)
+	select {
+	case <-until:
+		return l.queue.Wait(ctx, r, nil)
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }

@@ -20,7 +20,7 @@ import (
 
 // SparingDevice is a Device that has a budget for failed reads.
 type SparingDevice interface {
-	// ReadWith is ReadAt with less than full effort.
+	// ReadWith is ReadAt with less than full effort. It may fail with a *diskstate.Postponed.
 	ReadWith(p []byte, off int64, effort diskstate.Effort) (int, error)
 	// TryWriteAt is WriteAt for a place that may be bad. No number of bad blocks that it meets fences the device.
 	TryWriteAt(p []byte, off int64) (int, error)

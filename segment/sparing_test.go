@@ -2,6 +2,8 @@ package segment
 
 import (
 	"bytes"
+	"context"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -119,4 +121,41 @@ func TestOnlyTheWritesOfRecordsCountAgainstADiskWithABadArea(t *testing.T) {
 			}
 		})
 	}
+}
+
+// stalled postpones the reads that have other sources, while it has a channel that is open.
+type stalled struct {
+	suspecting
+	until chan struct{}
+}
+
+func (d *stalled) ReadWith(p []byte, off int64, effort diskstate.Effort) (int, error) {
+	if effort != diskstate.FullEffort && d.until != nil && !isClosed(d.until) {
+		return 0, &diskstate.Postponed{Until: d.until}
+	}
+	return d.ReadAt(p, off)
+}
+
+func TestPostponedReadsLeaveTheQueueToALastResort(t *testing.T) {
+	withWornDisk(t, 8, damageSegment, func(d *wornDisk) {
+		r := d.put(1, 1, 15_000)
+		dev := &stalled{suspecting: suspecting{Device: d.worn}}
+		d.opt.ReadsMax = 4
+		d.openOn(dev)
+		dev.until = make(chan struct{})
+		read := func(ctx context.Context) {
+			got := make([]byte, len(r.Data))
+			if err := d.log.ReadAt(ctx, r.Key, got, 0); err != nil || !bytes.Equal(got, r.Data) {
+				d.Errorf("effort %d: %v", diskstate.EffortOf(ctx), err)
+			}
+		}
+		var readers sync.WaitGroup
+		for range 2 * d.opt.ReadsMax {
+			readers.Go(func() { read(skippingSuspected(d.Context())) })
+		}
+		time.Sleep(time.Second)
+		read(d.Context())
+		close(dev.until)
+		readers.Wait()
+	})
 }

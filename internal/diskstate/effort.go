@@ -28,6 +28,12 @@ const (
 // is Busy. The requested range is not suspected to be bad, so the caller can retry with the effort SkipSuspected.
 var ErrDeclined = errors.New("the drive has bad sectors or is stalled, and serves only reads that have no other source")
 
+// Postponed is the error of a read with SkipSuspected that would wait long for a nearby one. The caller gives up its
+// place in the drive's queue, which a read with FullEffort may need, and repeats the read once Until is closed.
+type Postponed struct{ Until <-chan struct{} }
+
+func (*Postponed) Error() string { return "a nearby read may be failing" }
+
 type effortKey struct{}
 
 // WithEffort returns a context whose reads of pieces have that effort, on this host and on others.
