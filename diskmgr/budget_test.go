@@ -212,3 +212,31 @@ func TestAReadThatFailsBehindAKnownBadBlockIsReported(t *testing.T) {
 		}
 	})
 }
+
+// sluggish takes that long for each read.
+type sluggish struct {
+	*scratched
+	each time.Duration
+}
+
+func (s sluggish) ReadAt(p []byte, off int64) (int, error) {
+	s.now = s.now.Add(s.each)
+	return s.scratched.ReadAt(p, off)
+}
+
+func TestASlowDriveServesASuspectedCellInTime(t *testing.T) {
+	const cell = 9 * 4096
+	for each, failures := range map[time.Duration]int{10 * time.Millisecond: 1, time.Second: 2} {
+		m, s := scratchedMonitor(4096, 7*time.Second)
+		m.IO = sluggish{s, each}
+		(&Disk{monitor: m}).Suspect([][2]int64{{s.from - ashlar.MiB, s.to + ashlar.MiB}})
+		began := s.now
+		if _, err := m.ReadAt(make([]byte, cell), s.to); err != nil || s.now.Sub(began) > 2*time.Second {
+			t.Errorf("%v for each read: an intact cell takes %v: %v", each, s.now.Sub(began), err)
+		}
+		n, err := m.ReadAt(make([]byte, cell), s.from-4*4096)
+		if n != 4*4096 || !errors.Is(err, diskstate.ErrBadBlock) || s.failures != failures {
+			t.Errorf("%v for each read: a damaged cell has %d good bytes, after %d failures: %v", each, n, s.failures, err)
+		}
+	}
+}

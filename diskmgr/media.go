@@ -25,6 +25,8 @@ import (
 const (
 	// searchBlocks is the length of the parts in which a failed range is read again.
 	searchBlocks = 16
+	// A drive that needs slowPart for one of them would miss the deadline of a reader that needs them all.
+	slowPart = 200 * time.Millisecond
 	// surfacePlaces is how many places, spread over the device, show whether it can be read.
 	surfacePlaces = 8
 )
@@ -51,7 +53,7 @@ func (m *monitor) read(p []byte, off int64, effort diskstate.Effort) (int, error
 	}
 	if effort == diskstate.FullEffort && m.admit(off, len(p), diskstate.SkipSuspected) != nil { // which saves a likely failure
 		defer m.searches.begin(off, len(p))()
-		return m.readInParts(p, off)
+		return m.readInParts(p, off, false)
 	}
 	var queued bool
 	resting := m.admit(0, 0, diskstate.WithinBudget) != nil
@@ -89,7 +91,7 @@ func (m *monitor) read(p []byte, off int64, effort diskstate.Effort) (int, error
 		return 0, m.badBlockError(health.Read, off, err)
 	}
 	defer m.searches.begin(off, len(p))()
-	if n, err = m.readInParts(p, off); err == nil {
+	if n, err = m.readInParts(p, off, true); err == nil {
 		m.mediaError(MediaError{Offset: off})
 	}
 	return n, err
@@ -150,8 +152,9 @@ func (m *monitor) healed(off int64) bool {
 	return true
 }
 
-// readInParts reads a range up to its first bad block, and remembers that.
-func (m *monitor) readInParts(p []byte, off int64) (int, error) {
+// readInParts reads a range up to its first bad block, and remembers that. A slow drive gets the rest at once,
+// unless that has been tried.
+func (m *monitor) readInParts(p []byte, off int64, tried bool) (int, error) {
 	block := m.BlockBytes()
 	singlyUntil := 0 // the end of a part that has failed
 	if len(p) <= searchBlocks*block {
@@ -162,13 +165,16 @@ func (m *monitor) readInParts(p []byte, off int64) (int, error) {
 		if done < singlyUntil {
 			part = part[:block]
 		}
-		err := m.checkBadBlocks(at, len(part)) // another reader may have found it meanwhile
-		if err == nil {
-			err = m.probeRead(part, at)
-		}
-		switch {
+		began := m.now()
+		switch err := m.readUnlessBad(part, at); {
 		case err == nil:
 			done += len(part)
+			if !tried && done < len(p) && m.slowSince(began) {
+				tried = true
+				if m.readUnlessBad(p[done:], off+int64(done)) == nil {
+					done = len(p)
+				}
+			}
 		case len(part) > block:
 			singlyUntil = done + len(part)
 		case !m.responds():
@@ -179,6 +185,21 @@ func (m *monitor) readInParts(p []byte, off int64) (int, error) {
 		}
 	}
 	return len(p), nil
+}
+
+// readUnlessBad is probeRead for a range in which another reader may have found a bad block meanwhile.
+func (m *monitor) readUnlessBad(p []byte, off int64) error {
+	if err := m.checkBadBlocks(off, len(p)); err != nil {
+		return err
+	}
+	return m.probeRead(p, off)
+}
+
+// slowSince reports whether a read that began then has been slow, and no failure of another one explains that.
+func (m *monitor) slowSince(began time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.now().Sub(began) >= slowPart && !m.mu.budget.last.After(began)
 }
 
 func (m *monitor) remember(off int64) {
