@@ -116,7 +116,8 @@ func TestOnlyTheWritesOfRecordsCountAgainstADiskWithABadArea(t *testing.T) {
 			}
 			at := d.place(d.put(2, 1, 100))
 			d.worn.spoil(ruined, at+4096, at+8192)
-			if d.put(3, 1, 15_000); dev.writes.Load() == 0 {
+			d.put(3, 1, 15_000)
+			if dev.writes.Load() == 0 {
 				d.Errorf("bad headers: %t: the failed write of a record was a trial", headersToo)
 			}
 		})
