@@ -139,6 +139,22 @@ func (h *dualPorted) look() {
 	}
 }
 
+// awaitSecondPath looks until the disk's second path is known, because the first search can miss it.
+func (h *dualPorted) awaitSecondPath() {
+	h.t.Helper()
+	s := h.slots[0]
+	for range 20 {
+		h.look()
+		s.mu.Lock()
+		known := s.hasLocked(diskmgr.SecondPath)
+		s.mu.Unlock()
+		if known {
+			return
+		}
+	}
+	h.t.Fatal("the second path stays unknown")
+}
+
 // cut fails a path until its disk is closed, and lets the watcher search.
 func (h *dualPorted) cut(path string) {
 	h.t.Helper()
@@ -425,7 +441,7 @@ func (h *dualPorted) failWrites(path string) {
 func TestADiskLeavesAPathThatOnlyReads(t *testing.T) {
 	h := newDualPorted(t)
 	h.start(h.first, h.second)
-	h.look()
+	h.awaitSecondPath()
 	h.failWrites(h.first)
 	h.look()
 	h.want(h.second)
@@ -434,7 +450,7 @@ func TestADiskLeavesAPathThatOnlyReads(t *testing.T) {
 func TestADiskKeepsAPathOnWhichARequestHangs(t *testing.T) {
 	h := newDualPorted(t)
 	h.start(h.first, h.second)
-	h.look()
+	h.awaitSecondPath()
 	h.failWrites(h.first)
 	s := h.slots[0]
 	disk := s.disk
@@ -455,7 +471,7 @@ func TestAChangeOfPathWaitsForARequestInFlight(t *testing.T) {
 				h := newDualPorted(t)
 				h.start(h.second)
 				h.cfg.Disks = []string{h.second, h.first}
-				h.look()
+				h.awaitSecondPath()
 				s, began, left := h.slots[0], make(chan struct{}), make(chan struct{})
 				disk := s.disk
 				state := func() (closed bool, path string) {
