@@ -130,7 +130,7 @@ func (d *disks) applyClear(s *slot) {
 	if wasSlow && s.faults.Slow() == "" { // otherwise the monitor may have a finding that no heartbeat has fetched
 		s.disk.SetSlow("")
 	}
-	s.disk.SetBadBlocks(s.disk.BadBlocks())
+	s.disk.RetryBadPlaces()
 }
 
 // noteMediaError is called by the monitor.

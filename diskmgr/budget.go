@@ -192,6 +192,12 @@ func (m *monitor) suspect(off int64, bytes int) (since int64, exhausted bool) {
 		return off, false
 	}
 	m.suspicions.Add(1)
+	if _, persists := m.mu.cleared.overlapping(off, bytes); persists {
+		for _, a := range m.mu.cleared {
+			m.mu.suspected.keep(a)
+		}
+		m.mu.cleared = nil
+	}
 	return m.mu.suspected.add(off, bytes, min(marginMax, m.Bytes()/marginsPerDevice)), true
 }
 

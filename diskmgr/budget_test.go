@@ -194,6 +194,69 @@ func TestARestingDriveTriesASingleBlockOnce(t *testing.T) {
 	}
 }
 
+// knownBadBlocks returns a monitor that has found 16 bad blocks, 8 KiB apart.
+func knownBadBlocks(t *testing.T) (*monitor, *scratched) {
+	m, s := scratchedMonitor(128*ashlar.KiB, 30*time.Second)
+	for off := s.from; off < s.to; off += 8192 {
+		m.ReadAt(make([]byte, 4096), off)
+	}
+	if len(m.mu.bad) != 16 {
+		t.Fatalf("the bad blocks are %v", m.mu.bad)
+	}
+	s.failures = 0
+	return m, s
+}
+
+func TestAScanSkipsAheadAfterAKnownBadBlockFailsAgain(t *testing.T) {
+	before, _ := knownBadBlocks(t)
+	m, s := scratchedMonitor(128*ashlar.KiB, 30*time.Second)
+	(&Disk{monitor: m}).SetBadBlocks((&Disk{monitor: before}).BadBlocks())
+	for off := s.from; off < s.to; off += 8192 {
+		m.read(make([]byte, 4096), off, diskstate.SkipSuspected)
+		s.now = s.now.Add(restMax) // as the scrub waits for the budget
+	}
+	if s.failures != 1 {
+		t.Errorf("%d reads have failed", s.failures)
+	}
+}
+
+func TestAClearedAreaIsNotSearchedAgain(t *testing.T) {
+	m, s := scratchedMonitor(64*ashlar.MiB, 30*time.Second)
+	scan := func() {
+		s.failures = 0
+		for off := s.from; off < s.to; off += 64 * ashlar.KiB {
+			m.read(make([]byte, 4096), off, diskstate.SkipSuspected)
+		}
+	}
+	scan()
+	first := s.failures
+	(&Disk{monitor: m}).RetryBadPlaces()
+	scan()
+	if first < 3 || s.failures != 1 {
+		t.Errorf("%d reads have failed in the first scan, and %d in the second", first, s.failures)
+	}
+}
+
+func TestRetriesOfBadPlacesKeepToTheBudget(t *testing.T) {
+	for _, c := range []struct {
+		repaired            bool
+		failures, badBlocks int
+	}{{false, 1, 16}, {true, 0, 0}} {
+		m, s := knownBadBlocks(t)
+		disk := &Disk{monitor: m}
+		if c.repaired {
+			s.to = s.from
+		}
+		disk.RetryBadPlaces()
+		for _, off := range disk.BadBlocks() {
+			m.ReadAt(make([]byte, 4096), off)
+		}
+		if s.failures != c.failures || len(m.mu.bad) != c.badBlocks || c.repaired != m.sound() {
+			t.Errorf("%+v: %d reads have failed, %d blocks are bad, and %v is suspected", c, s.failures, len(m.mu.bad), disk.Suspected())
+		}
+	}
+}
+
 func TestAReadThatFailsBehindAKnownBadBlockIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := failingInTurn{&scratched{from: ashlar.GiB, to: 8 * ashlar.GiB}, make(chan struct{}, 1)}

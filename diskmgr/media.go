@@ -141,9 +141,11 @@ func (m *monitor) takeBadBlock(off int64, bytes int) (at int64, due, found bool)
 	return bad[0].off, true, true
 }
 
-// healed reads a bad block, and forgets it if that succeeds.
+// healed reads a bad block, and forgets it if that succeeds. Otherwise readers skip ahead as after any failure, instead
+// of spending the budget on each known block nearby.
 func (m *monitor) healed(off int64) bool {
 	if m.probeRead(blockdev.Aligned(m.BlockBytes()), off) != nil {
+		m.suspect(off, m.BlockBytes())
 		return false
 	}
 	m.mu.Lock()
@@ -344,12 +346,26 @@ func (d *Disk) BadBlocks() (offsets []int64) {
 	return offsets
 }
 
-// SetBadBlocks replaces the blocks that are known to be unreadable. The next read of each goes to the device,
-// as do those of suspected areas.
+// RetryBadPlaces sends the next reads of bad blocks and suspected areas to the device. It renews the budget. If
+// a failure in one of the areas exhausts that, all are suspected again.
+func (d *Disk) RetryBadPlaces() {
+	m := d.monitor
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.mu.suspected) > 0 {
+		m.mu.cleared, m.mu.suspected = m.mu.suspected, nil
+	}
+	m.mu.budget.paidAt = time.Time{}
+	for i := range m.mu.bad {
+		m.mu.bad[i].retry = time.Time{}
+	}
+}
+
+// SetBadBlocks replaces the blocks that are known to be unreadable. The next read of each goes to the device.
 func (d *Disk) SetBadBlocks(offsets []int64) {
 	d.monitor.mu.Lock()
 	defer d.monitor.mu.Unlock()
-	d.monitor.mu.bad, d.monitor.mu.suspected = nil, nil
+	d.monitor.mu.bad = nil
 	for _, off := range offsets {
 		if off%int64(d.monitor.BlockBytes()) == 0 {
 			d.monitor.mu.bad.add(badBlock{off: off})

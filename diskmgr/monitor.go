@@ -39,6 +39,7 @@ type monitor struct {
 		bad        badBlocks
 		budget     budget
 		suspected  areas
+		cleared    areas     // those that were suspected before RetryBadPlaces
 		unrepeated time.Time // see isFirstUnrepeated
 	}
 }
