@@ -99,12 +99,14 @@ func Rebalance(disks []Disk, table [][]topology.DiskNum) ([]Change, error) {
 	return RebalanceExcept(disks, table, nil)
 }
 
-// RebalanceExcept is Rebalance, but leaves alone the positions that VacateExcept does.
+// RebalanceExcept is Rebalance, but leaves alone the positions that VacateExcept does. It also leaves alone a
+// group with a pinned position that is not on one of disks: the zone rule cannot count that piece.
 func RebalanceExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([]Change, error) {
 	p, err := newReassigner(disks, table, pinned)
 	if err != nil {
 		return nil, err
 	}
+	p.pinUncountedGroups()
 	p.vacate()
 	p.spread()
 	p.scatter()
@@ -337,6 +339,17 @@ func (p *reassigner) spreadGroup(g int, try func(row []topology.DiskNum, positio
 		have = cost
 	}
 	p.reorder(g)
+}
+
+// pinUncountedGroups pins all positions of the groups that have a pinned one outside the tree.
+func (p *reassigner) pinUncountedGroups() {
+	pinned, uncounted := p.pinned, make([]bool, len(p.table))
+	for g, row := range p.table {
+		for i, d := range row {
+			uncounted[g] = uncounted[g] || p.leaf[d] == nil && pinned(ashlar.GroupID(g), i)
+		}
+	}
+	p.pinned = func(g ashlar.GroupID, position int) bool { return uncounted[g] || pinned(g, position) }
 }
 
 // allPinned reports whether no position of a group may move.

@@ -77,6 +77,28 @@ func plan(t testing.TB, m *topology.Map) Plan {
 	return p
 }
 
+// A disk is replaced while it is being filled. Its positions stay in its zone, so a plan must not add others there.
+func TestPlanKeepsTheRulesWhileADrainedDiskIsBeingFilled(t *testing.T) {
+	m := cluster(t, 64, wide, 1, 1, 1)
+	const old = 0
+	for g := range m.Groups {
+		row := m.Groups[g].Disks
+		if i := slices.Index(row, old); i >= 0 {
+			from := slices.IndexFunc(disksOf(m, 0), func(n topology.DiskNum) bool { return !slices.Contains(row, n) })
+			m.Groups[g].Fills = []topology.Fill{{Position: uint8(i), From: disksOf(m, 0)[from], Since: 1}}
+		}
+	}
+	successor := m.Disks[old]
+	successor.ID[3]++
+	m.Disks[old].Drain, m.Disks = true, append(m.Disks, successor)
+	p := plan(t, m)
+	after := with(m, p.Changes)
+	after.Disks[old].Drain = false
+	if broken := layout.Check(after); len(broken) > 0 || len(p.Changes) == 0 {
+		t.Errorf("%d changes leave the violations %v", len(p.Changes), broken)
+	}
+}
+
 // TestHostForTheSmallestZone is the plan that is worth its bytes.
 func TestHostForTheSmallestZone(t *testing.T) {
 	m := cluster(t, 512, wide, 4, 3, 4)
