@@ -175,8 +175,8 @@ func TestAWriteToASuspectedAreaIsReadBackAfterARestart(t *testing.T) {
 	m, s := scratchedMonitor(4096, 7*time.Second)
 	disk := &Disk{monitor: m}
 	disk.Suspect((&Disk{monitor: before}).Suspected())
-	if _, err := m.WriteAt(buf, s.from); !errors.Is(err, diskstate.ErrBadBlock) {
-		t.Errorf("a write to a sector that stays bad returns %v", err)
+	if _, err := m.WriteAt(buf, s.from); !errors.Is(err, diskstate.ErrBadBlock) || len(s.reported) != 1 {
+		t.Errorf("a write to a sector that stays bad returns %v, and reports %v", err, s.reported)
 	}
 	s.to = s.from - ashlar.GiB
 	if _, err := m.WriteAt(buf, s.from); err != nil || m.admit(s.from, len(buf), diskstate.SkipSuspected) != nil {

@@ -299,6 +299,7 @@ func (m *monitor) readBack(off int64, bytes int) error {
 		return nil
 	}
 	if err := m.probeRead(blockdev.Aligned(bytes), off); err != nil {
+		m.mediaError(MediaError{Offset: off})
 		return m.badBlockError(health.Write, off, err)
 	}
 	m.mu.Lock()
