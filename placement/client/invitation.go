@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"time"
 
 	"google.golang.org/grpc/status"
 
@@ -62,7 +63,7 @@ func askToJoin(ctx context.Context, addr string, token pki.Token, self Member, r
 		return nil, ashlar.E(op, addr, ashlar.Unavailable, err)
 	}
 	defer end()
-	reply, err := wire.NewMembershipClient(conn).JoinServer(ctx, &wire.JoinServerRequest{Name: self.Name, Peer: self.Peer, Rpc: self.RPC, Requests: requests})
+	reply, err := joinAfterElection(ctx, wire.NewMembershipClient(conn), &wire.JoinServerRequest{Name: self.Name, Peer: self.Peer, Rpc: self.RPC, Requests: requests})
 	switch kind := wire.Kind(err); {
 	case err == nil:
 		return reply, nil
@@ -70,5 +71,15 @@ func askToJoin(ctx context.Context, addr string, token pki.Token, self Member, r
 		return nil, ashlar.E(op, addr, ashlar.Denied, errors.New("the token is unknown, used or expired: `ashlar setup` on that server prints a new one"))
 	default:
 		return nil, ashlar.E(op, addr, kind, errors.New(status.Convert(err).Message()))
+	}
+}
+
+// joinAfterElection repeats a request for as long as a command would. A member that is busy has not used the token up.
+func joinAfterElection(ctx context.Context, to wire.MembershipClient, req *wire.JoinServerRequest) (*wire.JoinServerReply, error) {
+	for begun := time.Now(); ; {
+		reply, err := to.JoinServer(ctx, req)
+		if wire.Kind(err) != ashlar.Busy || time.Since(begun) > electionPatience || ashlar.Sleep(ctx, electionPause) != nil {
+			return reply, err
+		}
 	}
 }

@@ -62,7 +62,14 @@ func TestRestoreFromBackup(t *testing.T) {
 	if err := file.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Placement().Restore(t.Context(), info.ID, ashlar.NewID(), info.Created, info.Map); !ashlar.Is(err, ashlar.Denied) {
+	devtest.Eventually(t, time.Minute, func() error { // a busy machine causes elections
+		err = c.Placement().Restore(t.Context(), info.ID, ashlar.NewID(), info.Created, info.Map)
+		if ashlar.Is(err, ashlar.Unavailable) {
+			return err
+		}
+		return nil
+	})
+	if !ashlar.Is(err, ashlar.Denied) {
 		t.Errorf("restored into a cluster that is not empty: %v", err)
 	}
 	clustertest.PutAll(t, client, clustertest.ShortSamples(43, "newer"))
