@@ -237,6 +237,24 @@ func TestAClearedAreaIsNotSearchedAgain(t *testing.T) {
 	}
 }
 
+// The operator has accepted these faults. A report would undo each clear of a disk with a block that stays bad.
+func TestClearedAreasAreSuspectedAgainUnlessRewritten(t *testing.T) {
+	for want, rewritten := range map[int]bool{2: false, 1: true} {
+		m, s := knownBadBlocks(t)
+		other := s.to + ashlar.GiB
+		(&Disk{monitor: m}).Suspect([][2]int64{{other, other + 4096}})
+		(&Disk{monitor: m}).RetryBadPlaces()
+		if rewritten {
+			m.checkWrite(other, 4096, nil)
+		}
+		m.mediaError = func(e MediaError) { t.Errorf("%+v is reported", e) }
+		m.ReadAt(make([]byte, 4096), s.from)
+		if len(m.mu.suspected) != want {
+			t.Errorf("rewritten: %t: %v is suspected", rewritten, m.mu.suspected)
+		}
+	}
+}
+
 func TestRetriesOfBadPlacesKeepToTheBudget(t *testing.T) {
 	for _, c := range []struct {
 		repaired            bool

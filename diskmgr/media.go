@@ -154,8 +154,8 @@ func (m *monitor) healed(off int64) bool {
 	return true
 }
 
-// readInParts reads a range up to its first bad block, and remembers that. A slow drive gets the rest at once,
-// unless that has been tried.
+// readInParts reads a range up to its first bad block, and remembers that. If the drive is slow, it tries the
+// remainder in one request, unless such a request has already failed.
 func (m *monitor) readInParts(p []byte, off int64, tried bool) (int, error) {
 	block := m.BlockBytes()
 	singlyUntil := 0 // the end of a part that has failed
@@ -289,6 +289,7 @@ func (m *monitor) readBack(off int64, bytes int) error {
 	m.mu.Lock()
 	_, suspected := m.mu.suspected.overlapping(off, bytes)
 	covered := slices.Clone(m.mu.bad.within(off, bytes))
+	m.mu.cleared.remove(off, bytes)
 	m.mu.Unlock()
 	for _, b := range covered {
 		if !m.healed(b.off) {

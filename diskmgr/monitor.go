@@ -129,7 +129,7 @@ func (m *monitor) fence(why string) {
 	m.apply(func(h *health.Machine) { h.Fence(why, m.now()) })
 }
 
-// end accounts for an I/O that ended with err, and returns what its caller is told. A media error counts as failure.
+// end accounts for an I/O that ended with err, and returns what its caller is told. Failure is the outcome of a media error.
 func (m *monitor) end(op health.Op, failure health.Outcome, ticket health.Ticket, off int64, n int, err error) error {
 	if ashlar.Is(err, ashlar.Full) {
 		m.outOfSpace.Store(true)

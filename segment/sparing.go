@@ -52,7 +52,7 @@ func (l *Log) readDevice(ctx context.Context, p []byte, off int64) (int, error) 
 	return l.dev.ReadAt(p, off)
 }
 
-// writeDevice only tries the writes that free or test a segment. They go through all of a bad area, and on an idle
+// writeDevice uses TryWriteAt for the writes that free or test a segment. They go through all of a bad area, and on an idle
 // disk no other write between them shows that the rest of it works.
 func (l *Log) writeDevice(p []byte, off int64) (int, error) {
 	if dev, ok := l.dev.(SparingDevice); ok && off >= l.offset(0) && off < l.offset(len(l.table)) {
