@@ -141,7 +141,9 @@ func (s *slot) noteMediaError(e diskmgr.MediaError) {
 	}
 	s.faults.AddBadBlock(e.Offset)
 	s.faults.AddBadRange(min(e.Since, e.Offset), max(e.Since, e.Offset))
-	s.newDamage.Store(true)
+	if !e.Cleared { // or each clear would start a scrub that brings the fault back
+		s.newDamage.Store(true)
+	}
 }
 
 // noteDamage is called by the log, which may hold its locks. So it must not take s.mu.

@@ -184,6 +184,13 @@ func (m *monitor) readCharged(p []byte, off int64) (n int, queued bool, err erro
 	return n, queued, err
 }
 
+func (m *monitor) wasCleared(off int64, bytes int) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, found := m.mu.cleared.overlapping(off, bytes)
+	return found
+}
+
 // suspect adds the area around a failed read if the budget is exhausted, and reports whether it is. See areas.add for since.
 func (m *monitor) suspect(off int64, bytes int) (since int64, exhausted bool) {
 	m.mu.Lock()

@@ -231,7 +231,12 @@ func TestAClearedAreaIsNotSearchedAgain(t *testing.T) {
 	scan()
 	first := s.failures
 	(&Disk{monitor: m}).RetryBadPlaces()
+	var reports []MediaError
+	m.mediaError = func(e MediaError) { reports = append(reports, e) }
 	scan()
+	if len(reports) != 1 || !reports[0].Cleared {
+		t.Errorf("want one report of known damage: %+v", reports)
+	}
 	if first < 3 || s.failures != 1 {
 		t.Errorf("%d reads have failed in the first scan, and %d in the second", first, s.failures)
 	}

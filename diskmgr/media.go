@@ -81,8 +81,9 @@ func (m *monitor) read(p []byte, off int64, effort diskstate.Effort) (int, error
 		}
 	}
 	if effort != diskstate.FullEffort {
+		cleared := m.wasCleared(off, len(p))
 		if since, exhausted := m.suspect(off, len(p)); exhausted {
-			m.mediaError(MediaError{Offset: off, BadBlock: true, Since: since})
+			m.mediaError(MediaError{Offset: off, BadBlock: true, Since: since, Cleared: cleared})
 			return 0, m.badBlockError(health.Read, off, err)
 		}
 	}
@@ -333,6 +334,8 @@ type MediaError struct {
 	BadBlock bool
 	// Since is set with BadBlock. The bytes between it and Offset were skipped, and are taken for unreadable too.
 	Since int64
+	// Cleared is set if the place was suspected until RetryBadPlaces, so that the damage is not new.
+	Cleared bool
 }
 
 // MostlyUnreadable reports whether the label could be read, but none of the places that were tried across the device.
