@@ -192,8 +192,9 @@ func (c *contents) add(head format.Record, p []byte, off int64) {
 		from = to
 	}
 	// A copy by compaction has the same number. It must not replace its original unless it can be read.
+	// The copy of an earlier record shows that a recovery has taken the last write for an incomplete one.
 	old := c.newest[r.id()]
-	if old == nil || old.Sequence < r.Sequence || old.Sequence == r.Sequence && c.intact(span{off, from}) {
+	if old == nil || old.Sequence < r.Sequence || (old.Sequence == r.Sequence || c.lastWritten[old]) && c.intact(span{off, from}) {
 		c.newest[r.id()] = r
 	}
 }
