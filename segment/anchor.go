@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -104,7 +105,14 @@ func (r *recovery) withoutAnchor() error {
 	l := r.log
 	a := &r.anchor
 	a.Disk, a.BlockBytes = l.opt.Disk, uint32(l.block)
-	for size := int64(format.SegmentBytesMin); size <= format.SegmentBytesMax; size *= 2 {
+	size := cmp.Or(l.opt.SegmentBytes, DefaultSegmentBytes(l.dev.Bytes()))
+	sizes := []int64{size} // first, because the probes for smaller ones lie close together, and may all be in a bad area
+	for other := int64(format.SegmentBytesMin); other <= format.SegmentBytesMax; other *= 2 {
+		if other != size {
+			sizes = append(sizes, other)
+		}
+	}
+	for _, size := range sizes {
 		n, ok := format.Segments(l.dev.Bytes(), size, l.block)
 		for i := 0; ok && i < min(n, probeSegments); i++ {
 			h, err := r.probeHeader(format.SegmentOffset(i, size))
@@ -117,10 +125,6 @@ func (r *recovery) withoutAnchor() error {
 				return r.checkGeometry()
 			}
 		}
-	}
-	size := l.opt.SegmentBytes
-	if size == 0 {
-		size = DefaultSegmentBytes(l.dev.Bytes())
 	}
 	n, ok := format.Segments(l.dev.Bytes(), size, l.block)
 	if !ok {

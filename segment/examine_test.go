@@ -429,3 +429,15 @@ func TestTheGenerationOfAFreeSegmentIsNotUsedAgain(t *testing.T) {
 		t.Errorf("a device without an anchor had no index to lose, and the log says %v", log.all)
 	}
 }
+
+func TestWithoutAnchorsTheExpectedSegmentsAreProbedFirst(t *testing.T) {
+	dev := newCrafted(t, 8, ashlar.MiB)
+	dev.header(1, 0, lifeOf(1), format.Open)
+	opt := crashOptions(nil, plant{})
+	opt.SegmentBytes = ashlar.MiB
+	err := newRecovery(t.Context(), dev.Device, opt).findAnchor()
+	const anchors, headers = 2 * 4, 2 + 1 // an anchor with a wrong checksum is read twice
+	if reads := dev.Counts().Reads; err != nil || reads < headers || reads > anchors+headers {
+		t.Errorf("after %d reads: %v", reads, err)
+	}
+}
