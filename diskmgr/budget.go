@@ -184,11 +184,14 @@ func (m *monitor) readCharged(p []byte, off int64) (n int, queued bool, err erro
 	return n, queued, err
 }
 
+// clearedFor is how long a failure in a cleared area counts as the known damage. Later it may be new, in a margin.
+const clearedFor = 24 * time.Hour
+
 func (m *monitor) wasCleared(off int64, bytes int) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	_, found := m.mu.cleared.overlapping(off, bytes)
-	return found
+	return found && m.now().Sub(m.mu.clearedAt) < clearedFor
 }
 
 // suspect adds the area around a failed read if the budget is exhausted, and reports whether it is. See areas.add for since.

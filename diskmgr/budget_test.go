@@ -237,6 +237,12 @@ func TestAClearedAreaIsNotSearchedAgain(t *testing.T) {
 	if len(reports) != 1 || !reports[0].Cleared {
 		t.Errorf("want one report of known damage: %+v", reports)
 	}
+	(&Disk{monitor: m}).RetryBadPlaces()
+	s.now = s.now.Add(clearedFor)
+	scan()
+	if len(reports) != 2 || reports[1].Cleared {
+		t.Errorf("a day after the clear, want a report of new damage: %+v", reports)
+	}
 	if first < 3 || s.failures != 1 {
 		t.Errorf("%d reads have failed in the first scan, and %d in the second", first, s.failures)
 	}

@@ -334,7 +334,7 @@ type MediaError struct {
 	BadBlock bool
 	// Since is set with BadBlock. The bytes between it and Offset were skipped, and are taken for unreadable too.
 	Since int64
-	// Cleared is set if the place was suspected until RetryBadPlaces, so that the damage is not new.
+	// Cleared is set if the place was suspected until a recent RetryBadPlaces, so that the damage is not new.
 	Cleared bool
 }
 
@@ -360,7 +360,7 @@ func (d *Disk) RetryBadPlaces() {
 	if len(m.mu.suspected) > 0 {
 		m.mu.cleared, m.mu.suspected = m.mu.suspected, nil
 	}
-	m.mu.budget.paidAt = time.Time{}
+	m.mu.budget.paidAt, m.mu.clearedAt = time.Time{}, m.now()
 	for i := range m.mu.bad {
 		m.mu.bad[i].retry = time.Time{}
 	}

@@ -39,7 +39,8 @@ type monitor struct {
 		bad        badBlocks
 		budget     budget
 		suspected  areas
-		cleared    areas     // those that were suspected before RetryBadPlaces
+		cleared    areas // those that were suspected before RetryBadPlaces
+		clearedAt  time.Time
 		unrepeated time.Time // see isFirstUnrepeated
 	}
 }
