@@ -194,7 +194,12 @@ func (c *contents) add(head format.Record, p []byte, off int64) {
 	// A copy by compaction has the same number. It must not replace its original unless it can be read.
 	// The copy of an earlier record shows that a recovery has taken the last write for an incomplete one.
 	old := c.newest[r.id()]
-	if old == nil || old.Sequence < r.Sequence || (old.Sequence == r.Sequence || c.lastWritten[old]) && c.intact(span{off, from}) {
+	if old == nil || old.Sequence < r.Sequence || (old.Sequence == r.Sequence || c.looksIncomplete(old)) && c.intact(span{off, from}) {
 		c.newest[r.id()] = r
 	}
+}
+
+// looksIncomplete reports whether a record has damage that a recovery cannot tell from an interrupted write.
+func (c *contents) looksIncomplete(r *record) bool {
+	return c.lastWritten[r] && (!c.intact(r.head) || slices.ContainsFunc(r.cells, func(cell span) bool { return !c.intact(cell) }))
 }
