@@ -76,10 +76,14 @@ func askToJoin(ctx context.Context, addr string, token pki.Token, self Member, r
 
 // joinAfterElection repeats a request for as long as a command would. A member that is busy has not used the token up.
 func joinAfterElection(ctx context.Context, to wire.MembershipClient, req *wire.JoinServerRequest) (*wire.JoinServerReply, error) {
-	for begun := time.Now(); ; {
-		reply, err := to.JoinServer(ctx, req)
-		if wire.Kind(err) != ashlar.Busy || time.Since(begun) > electionPatience || ashlar.Sleep(ctx, electionPause) != nil {
-			return reply, err
+	begun := time.Now()
+	reply, err := to.JoinServer(ctx, req)
+	for wire.Kind(err) == ashlar.Busy && time.Since(begun) < electionPatience && ashlar.Sleep(ctx, electionPause) == nil {
+		busy := err
+		reply, err = to.JoinServer(ctx, req)
+		if wire.Kind(err) == ashlar.Unavailable { // the member has stopped: it did know the token
+			return nil, busy
 		}
 	}
+	return reply, err
 }
