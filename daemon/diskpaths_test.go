@@ -461,12 +461,44 @@ func TestADiskKeepsAPathOnWhichARequestHangs(t *testing.T) {
 	}
 }
 
+func TestADiskStaysReadableWhileADiscardHangs(t *testing.T) {
+	for _, writesAgain := range []bool{false, true} {
+		h := newDualPorted(t)
+		h.start(h.second)
+		h.cfg.Disks = []string{h.second, h.first}
+		h.awaitSecondPath()
+		s, began, end, ended := h.slots[0], make(chan struct{}), make(chan struct{}), make(chan error)
+		disk, next := s.disk, h.first
+		h.onDiscard.Store(new(func() { close(began); <-end }))
+		go func() { ended <- disk.Device().Discard(0, 0) }()
+		<-began
+		h.failWrites(h.second)
+		if writesAgain {
+			h.faults[h.second].Store(nil)
+			next = h.second
+		}
+		h.look()
+		closed := s.disk != disk
+		close(end)
+		<-ended // its result does not matter
+		if closed {
+			t.Fatalf("the disk was closed; it accepts writes again: %v", writesAgain)
+		}
+		s.retry.at = time.Now()
+		h.look()
+		h.want(next)
+	}
+}
+
 func TestAChangeOfPathWaitsForARequestInFlight(t *testing.T) {
 	for _, request := range []string{"read", "write", "discard"} {
 		for fault, leave := range map[string]func(*dualPorted){
 			"only reads": func(h *dualPorted) { h.failWrites(h.second); h.look() },
 			"is dead":    func(h *dualPorted) { h.cut(h.second) },
 		} {
+			if request == "discard" && fault == "only reads" {
+				continue // the disk is not even closed: see TestADiskStaysReadableWhileADiscardHangs
+			}
 			t.Run(request+" on a path that "+fault, func(t *testing.T) {
 				h := newDualPorted(t)
 				h.start(h.second)

@@ -110,6 +110,9 @@ func (d *disks) updateMode(ctx context.Context, s *slot, disk *diskmgr.Disk, wal
 		}
 		d.keepForReads(s, diskstate.ReadOnly, why)
 		s.retry.schedule()
+	case retry && disk.Discarding():
+		// It began before the fence, and may hang. It would keep the disk from being opened again.
+		s.retry.schedule()
 	case retry:
 		s.retry.schedule()
 		if disk.WorksAgain() {

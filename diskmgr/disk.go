@@ -136,8 +136,11 @@ func (d *Disk) IO() (health.Counters, map[health.Op]health.Times) {
 func (d *Disk) RequestsPending() bool {
 	d.monitor.mu.Lock()
 	defer d.monitor.mu.Unlock()
-	return d.monitor.mu.machine.Counters().InFlight > 0 || d.monitor.discards.Load() > 0
+	return d.monitor.mu.machine.Counters().InFlight > 0 || d.Discarding()
 }
+
+// Discarding reports whether a discard has begun and not ended. Facts.Hung does not cover discards.
+func (d *Disk) Discarding() bool { return d.monitor.discards.Load() > 0 }
 
 // OutOfSpace reports whether the storage below a device has lacked space for a write since the disk was opened, as
 // a full thin pool does. It is false for a directory, which has its Space.
