@@ -12,7 +12,8 @@
 // once. If the state directory's own volume hangs, system calls that have begun there can end after a successor has
 // taken that lock. The dead process begins no further ones.
 //
-// The package knows no disks. `ashlar daemon` calls it. It cannot help if both processes are killed.
+// The package knows no disks. `ashlar daemon` and a container's services call it. It cannot help if both
+// processes are killed.
 package fdrelease
 
 import (

@@ -66,7 +66,7 @@ func Glob(pattern string) (matches, hung []string) {
 func Look[T any](path string, look func(path string) (T, error)) (T, error) {
 	var none T
 	noResponse := &fs.PathError{Op: "look up", Path: path, Err: ErrNoResponse}
-	if isOverdue(path) {
+	if Hangs(path) {
 		return none, noResponse
 	}
 	var result T
@@ -91,7 +91,8 @@ func Look[T any](path string, look func(path string) (T, error)) (T, error) {
 	return none, noResponse
 }
 
-func isOverdue(path string) bool {
+// Hangs reports whether a lookup of the path or a parent has timed out, and still runs.
+func Hangs(path string) bool {
 	overdue.Lock()
 	defer overdue.Unlock()
 	for hung := range overdue.lookups {

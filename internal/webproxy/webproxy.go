@@ -42,9 +42,6 @@ func In(getenv func(string) string) func(*http.Request) (*url.URL, error) {
 	return func(r *http.Request) (*url.URL, error) { return choose(proxyOf, r) }
 }
 
-// Differs reports whether an environment has other proxy settings than For follows.
-func Differs(getenv func(string) string) bool { return *read(getenv) != *variables }
-
 func choose(proxyOf func(*url.URL) (*url.URL, error), r *http.Request) (*url.URL, error) {
 	proxy, err := proxyOf(r.URL)
 	if proxy == nil {

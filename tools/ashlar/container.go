@@ -61,6 +61,9 @@ container accepts too, a copy of the volume yields no objects without that key.
 The image also accepts the command and the variables of MinIO: see docs/tasks/replace-minio.md.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if isProcess(cmd) && !container.IsChild() {
+				return container.RunChild(cmd.Context(), os.Args, os.Environ(), "")
+			}
 			limitContainerHeap()
 			return exit.ByKind(thisContainer(cmd).Serve(cmd.Context()))
 		},

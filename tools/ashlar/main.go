@@ -10,6 +10,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/signal"
 	"sync"
@@ -27,7 +28,11 @@ import (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second signal ends the process at once
+	if container.IsChild() { // it may get a signal both directly and from its parent
+		releaseAtDeath(slog.New(slog.NewTextHandler(os.Stderr, nil)))
+	} else {
+		context.AfterFunc(ctx, stop) // a second signal ends the process at once
+	}
 	useVolumeForScratch()
 	if container.Inside() {
 		container.OfferKeys(os.Environ())

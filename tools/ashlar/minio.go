@@ -4,15 +4,10 @@ import (
 	"context"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"slices"
-	"sync/atomic"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
-	"ashlar/internal/webproxy"
 	"ashlar/tools/internal/cli/connect"
 	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/container"
@@ -51,44 +46,19 @@ func isClientContainer() bool {
 
 func lacksStoreInImageForMinIO() bool { return inImageForMinIO() && !container.HasStore() }
 
-// changesProcessVariables reports whether a script has changed a variable that applies to an entire process.
-func changesProcessVariables(call minioshell.Call) bool {
-	names := []string{"SSL_CERT_FILE", "SSL_CERT_DIR", "TZ", "GODEBUG", "GOGC", "GOMAXPROCS", "GOMEMLIMIT"}
-	return webproxy.Differs(call.Getenv) || slices.ContainsFunc(names, func(name string) bool { return call.Getenv(name) != os.Getenv(name) })
-}
-
-// serveInChild runs a server that this process cannot run. The services start only once in a
-// process, and take its directory and some of the variables that it started with.
-func serveInChild(ctx context.Context, call minioshell.Call) error {
-	server := exec.CommandContext(ctx, "/proc/self/exe", call.Args[1:]...)
-	server.Args[0], server.Dir, server.Stdout, server.Stderr = "minio", call.Dir, os.Stdout, os.Stderr
-	server.Env = append([]string{}, call.Environ...) // nil would inherit the variables
-	// In this process group, it would get Ctrl-C and then SIGTERM, and a second signal ends it at once.
-	server.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	server.Cancel = func() error { return server.Process.Signal(syscall.SIGTERM) }
-	switch err := server.Run(); {
-	case server.ProcessState == nil || !server.ProcessState.Exited():
-		return err
-	case server.ProcessState.Success():
-		return nil
-	}
-	return exit.Silently(server.ProcessState.ExitCode())
-}
-
 func runAsMinIO(ctx context.Context, args []string) error {
 	dir, err := os.Getwd()
 	if err != nil {
 		return err
 	}
 	call := minioshell.Call{Args: args, Environ: os.Environ(), Dir: dir, In: os.Stdin, Out: os.Stdout, Err: os.Stderr}
-	var served atomic.Bool
 	programs := minioshell.Programs{
 		Version:  versionLine(),
 		HasStore: container.HasStore,
 		MarkIdle: container.MarkIdle,
 		Serve: func(ctx context.Context, call minioshell.Call) error {
-			if call.Dir != dir || changesProcessVariables(call) || served.Swap(true) {
-				return serveInChild(ctx, call)
+			if !container.IsChild() {
+				return container.RunChild(ctx, append([]string{"minio"}, call.Args[1:]...), call.Environ, call.Dir)
 			}
 			limitContainerHeap()
 			c := thisContainer(&cobra.Command{})

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"os"
 	"strings"
 	"testing"
 
@@ -31,14 +30,6 @@ func TestNoCommandIsTakenForAnotherProgram(t *testing.T) {
 	for _, line := range []string{"mb s/a", "--insecure -C dir ls s", "version enable s/a", "config host add", "policy public s/a", "find s/a", "admin trace s"} {
 		if !forMC("ashlar " + line) {
 			t.Errorf("%q does not reach mc", line)
-		}
-	}
-}
-
-func TestAScriptsCAsNeedAnotherProcess(t *testing.T) {
-	for variable, want := range map[string]bool{"SSL_CERT_FILE=/certs/own.crt": true, "SSL_CERT_DIR=/certs/own": true, "MINIO_ROOT_USER=admin": false} {
-		if got := changesProcessVariables(minioshell.Call{Environ: append(os.Environ(), variable)}); got != want {
-			t.Errorf("%s: %v, want %v", variable, got, want)
 		}
 	}
 }

@@ -22,7 +22,7 @@ func asProcess(root *cobra.Command) *cobra.Command {
 // isProcess reports whether the process exists only for cmd, and ends with it.
 func isProcess(cmd *cobra.Command) bool { return cmd.Root().Annotations[processAnnotation] != "" }
 
-// releaseAtDeath needs isProcess. A container replaces its program with execve, which looks like a death.
+// releaseAtDeath is called once in a process that runs a daemon.
 func releaseAtDeath(log *slog.Logger) {
 	if err := fdrelease.AtDeath(); err != nil {
 		log.Warn("if the daemon is killed while a drive hangs, the next one cannot start until that drive responds", "error", err)

@@ -116,14 +116,15 @@ func TestImage(t *testing.T) {
 	images := unpackImages(t)
 	for name, test := range map[string]func(*testing.T, string){"minio": inMinIOsPlace, "minio drives": onMinIOsDrives, "minio volume": onMinIOsVolume,
 		"minio script": startedByAScript, "minio after mc": clientBeforeItServes,
-		"mc stays": clientThatStays, "mc is not certain": endlessButNoClient} {
+		"minio stuck thread": withAStuckThreadAsMinIO, "mc stays": clientThatStays, "mc is not certain": endlessButNoClient} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, images.minio)
 		})
 	}
 	for name, test := range map[string]func(*testing.T, store){"volume": onVolume, "devices": onDevices, "mistakes": mistakes, "supplied key": withSuppliedKey,
-		"secrets of targets": withSecretsOfTargets, "backups": backups, "paused copy": copiedWhilePaused, "unpaused copy": copiedWithoutAPause} {
+		"secrets of targets": withSecretsOfTargets, "backups": backups, "paused copy": copiedWhilePaused, "unpaused copy": copiedWithoutAPause,
+		"stuck thread": withAStuckThread} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, newStore(t, images.plain))

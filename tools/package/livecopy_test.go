@@ -63,7 +63,7 @@ func copiedWhilePaused(t *testing.T, s store) {
 		})
 		awaitFreeing(t, s.volume, s3)
 		acknowledged.Lock()
-		check(t, syscall.Kill(c.pid(), syscall.SIGSTOP))
+		check(t, syscall.Kill(c.services(), syscall.SIGSTOP))
 		b.versions = versions
 		for key, version := range began {
 			b.versions[key] = []int{versions[key][0], version}
@@ -71,7 +71,7 @@ func copiedWhilePaused(t *testing.T, s store) {
 		acknowledged.Unlock()
 		time.Sleep(pause + time.Second) // a thread stops when its system call has ended
 		err := b.shell(b.program.save, s.volume).Run()
-		check(t, syscall.Kill(c.pid(), syscall.SIGCONT))
+		check(t, syscall.Kill(c.services(), syscall.SIGCONT))
 		stop()
 		load.Wait()
 		check(t, err)

@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -183,6 +184,24 @@ func (c *container) pid() (pid int) {
 		c.t.Fatal(err)
 	}
 	return pid
+}
+
+// services returns the process that runs them, which is the only living child of the container's own.
+func (c *container) services() int {
+	c.t.Helper()
+	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", c.pid()))
+	for _, list := range lists {
+		children, _ := os.ReadFile(list) // the thread may have ended
+		for child := range strings.FieldsSeq(string(children)) {
+			if files, _ := os.ReadDir("/proc/" + child + "/fd"); len(files) > 0 {
+				pid, err := strconv.Atoi(child)
+				check(c.t, err)
+				return pid
+			}
+		}
+	}
+	c.t.Fatal("the container runs no services")
+	return 0
 }
 
 func (c *container) stop() {

@@ -30,6 +30,7 @@ import (
 	"ashlar/placement/wire"
 	"ashlar/s3gw"
 	"ashlar/s3gw/keyring"
+	"ashlar/tools/internal/cli/exit"
 	"ashlar/tools/internal/cli/ui"
 	"ashlar/tools/internal/config/fileaccess"
 	"ashlar/tools/internal/recovery"
@@ -222,7 +223,7 @@ func volumeInUse(path string) error {
 	return denied("another container uses the volume at %s: stop it first, or give each a volume of its own", path)
 }
 
-// Serve sets the store up if the volume is new, and runs it until ctx ends.
+// Serve sets the store up if the volume is new, and runs it until ctx ends. It belongs in the process of RunChild.
 func (o *Container) Serve(ctx context.Context) error {
 	err := o.with(ctx, func(ctx context.Context, c *container) error {
 		if c.env.cluster != nil {
@@ -233,7 +234,7 @@ func (o *Container) Serve(ctx context.Context) error {
 			c.untilInstruction(c.awaitRelease, c.start, c.checkParity, c.awaitGateway, c.createBuckets, c.serve))
 	})
 	if errors.Is(err, errRestart) && ctx.Err() == nil {
-		return restartProcess()
+		return exit.Silently(restartCode)
 	}
 	if ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
 		_, err = fmt.Fprintln(o.Out, "Stopped.")

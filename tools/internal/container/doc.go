@@ -1,8 +1,9 @@
 // Package container is `ashlar container`: it runs a server without systemd and root, alone or as one of a
 // cluster. It takes its settings from the environment, installs itself on a volume with the steps of
-// [setup.Installer], and runs all services in this process.
+// [setup.Installer], and runs all services in one process.
 //
 //	container.go, supervisor.go   the start, and the services
+//	child.go                      their process, and its replacement
 //	environment.go, config.go     the variables, and the configuration files that follow from them
 //	volume*.go, layout.go         the volume and its disks
 //	variables.go, check.go        unknown variables, and `ashlar config check`

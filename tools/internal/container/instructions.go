@@ -9,10 +9,8 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
-	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"ashlar"
@@ -144,14 +142,6 @@ func (c *container) serveCommands(context.Context) error {
 
 // errRestart ends a run whose process is replaced.
 var errRestart = errors.New("the container starts again")
-
-func restartProcess() error {
-	program, err := os.Executable()
-	if err == nil {
-		err = syscall.Exec(program, os.Args, os.Environ())
-	}
-	return fmt.Errorf("start the container again: %w", err)
-}
 
 // untilInstruction runs the steps of a start. If an instruction interrupts them, it returns errRestart.
 func (c *container) untilInstruction(steps ...func(context.Context) error) func(context.Context) error {

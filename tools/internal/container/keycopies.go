@@ -16,6 +16,7 @@ import (
 
 	"ashlar"
 	"ashlar/internal/secrets"
+	"ashlar/internal/timedpath"
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/textfile"
 	"ashlar/tools/internal/setup"
@@ -72,9 +73,9 @@ func (k *keyringCopies) update() (failed error) {
 	}
 	problem := ""
 	for _, path := range k.paths {
-		// A drive that is not mounted is an offline disk in the status.
-		_, err := os.Stat(filepath.Join(filepath.Dir(path), "disks"))
-		mounted := !errors.Is(err, fs.ErrNotExist)
+		// A drive that hangs or is not mounted is an offline disk in the status.
+		_, err := timedpath.Stat(filepath.Join(filepath.Dir(path), "disks"))
+		mounted := !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, timedpath.ErrNoResponse)
 		if mounted {
 			err = copyKeyring(text, path)
 		}
@@ -140,6 +141,11 @@ func (c *container) keyringCopyPaths() []string {
 		}
 	}
 	return paths
+}
+
+// respondingCopies is keyringCopyPaths without those on a drive that hangs.
+func (c *container) respondingCopies() []string {
+	return slices.DeleteFunc(c.keyringCopyPaths(), func(path string) bool { return driveHangs(filepath.Dir(path)) })
 }
 
 // copyKeyringToDrives writes the copies now, and follows the keyring until ctx ends. A drive that has

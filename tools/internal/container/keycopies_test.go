@@ -3,12 +3,14 @@ package container
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"ashlar"
+	"ashlar/internal/timedpath"
 	"ashlar/tools/internal/setup"
 )
 
@@ -94,4 +96,22 @@ func TestOlderKeyringCopyNeverWins(t *testing.T) {
 		t.Errorf("a recovery from the older copy: %v", err)
 	}
 	check(t, box.checkNoNewerCopy([]byte(a+b)))
+}
+
+func TestAStartLeavesTheCopyOnAHangingDriveAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newKeyLine(t, "a")
+		c, paths := withDrives(t, a, "", "")
+		responds := make(chan struct{})
+		defer close(responds)
+		_, _ = timedpath.Look(filepath.Dir(paths[0]), func(string) (any, error) { <-responds; return nil, nil }) // it times out
+		if files := c.keyringFiles(); slices.Contains(files, paths[0]) || !slices.Contains(files, paths[1]) {
+			t.Errorf("it would seal %q", files)
+		}
+		check(t, c.copyKeyringToDrives(t.Context()))
+		check(t, CopyKeyring())
+		if !fileHas(paths[0], "") || !fileHas(paths[1], a) {
+			t.Error("want a copy only on the drive that responds")
+		}
+	})
 }

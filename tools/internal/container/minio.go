@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"ashlar/diskmgr"
+	"ashlar/diskmgr/blockdev"
+	"ashlar/internal/timedpath"
 	"ashlar/tools/internal/minioimage/minioserver"
 	"ashlar/tools/internal/setup"
 )
@@ -104,6 +106,11 @@ func (c *container) placeOnMinIOPaths() error {
 	if len(mounted) > 0 {
 		c.home = mounted[max(0, slices.IndexFunc(mounted, hasStore))]
 	}
+	for _, path := range mounted {
+		if path != c.home && hasStore(c.home) && driveHangs(path) {
+			c.Say("Warning: %s does not respond. The store starts without it.", path)
+		}
+	}
 	for _, path := range append([]string{volumeDir}, m.Paths...) {
 		if err := c.checkNotMinIO(path); err != nil {
 			return err
@@ -125,6 +132,20 @@ func (c *container) placeOnMinIOPaths() error {
 		_ = minioserver.NoteStore(m.Paths[0], c.home) // only the image's rm needs it, and the root may be read-only
 	}
 	return c.chooseDrives(mounted)
+}
+
+// driveHangs reads the disk of a further drive past the page cache. Afterwards timedpath.Hangs has the same
+// result, until the drive responds.
+func driveHangs(drive string) bool {
+	_, err := timedpath.Look(drive, func(drive string) (int, error) {
+		device, err := blockdev.OpenReadOnly(filepath.Join(drive, "disks", diskmgr.DiskFile))
+		if err != nil {
+			return 0, err
+		}
+		defer device.Close()
+		return device.ReadAt(blockdev.Aligned(device.BlockBytes()), 0)
+	})
+	return errors.Is(err, timedpath.ErrNoResponse)
 }
 
 func (c *container) linkHome() error {

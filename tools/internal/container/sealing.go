@@ -40,7 +40,7 @@ func lacksKey(err error) bool {
 
 // keyringFiles are the keyring, its copies on further drives, and the earlier versions of both.
 func (c *container) keyringFiles() (all []string) {
-	for _, path := range append([]string{c.ConfigPath(setup.KeyringFile)}, c.keyringCopyPaths()...) {
+	for _, path := range append([]string{c.ConfigPath(setup.KeyringFile)}, c.respondingCopies()...) {
 		earlier, _ := filepath.Glob(path + ".before-*") // paths have no wildcards
 		all = append(append(all, path), earlier...)
 	}
@@ -149,7 +149,7 @@ func (c *container) replaceCA(ctx context.Context, previousAre string) error {
 // eraseStoredSecrets removes the copies of variables that version 6 wrote, and what interrupted writes have left.
 func (c *container) eraseStoredSecrets() error {
 	patterns := []string{c.ConfigPath(setup.SecretFile), c.ConfigPath(setup.SecretFile + ".before-*"), c.ConfigPath("notify-*.secret"), c.ConfigPath("minio-openid.secret"), c.ConfigPath(".new-*")}
-	for _, file := range slices.Concat(c.keyringCopyPaths(), c.privateKeyFiles(), c.alertFiles()) {
+	for _, file := range slices.Concat(c.respondingCopies(), c.privateKeyFiles(), c.alertFiles()) {
 		patterns = append(patterns, filepath.Join(filepath.Dir(file), ".new-"+filepath.Base(file)+"*"))
 	}
 	for _, pattern := range patterns {

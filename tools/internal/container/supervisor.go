@@ -10,8 +10,8 @@ import (
 	"ashlar/tools/internal/setup"
 )
 
-// supervisor runs the services in this process. If one ends by itself, so does the container,
-// and the restart policy of its runtime applies.
+// supervisor runs the services in this process. If one ends by itself, so does the process,
+// and RunChild decides what follows.
 type supervisor struct {
 	run     func(ctx context.Context, service string) error
 	fail    context.CancelCauseFunc

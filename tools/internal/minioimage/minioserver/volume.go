@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"ashlar"
+	"ashlar/internal/timedpath"
 )
 
 // IsDrive reports whether a directory holds MinIO's data. All its layouts have this folder.
@@ -25,8 +26,11 @@ func DriveAround(path string) string {
 }
 
 // DriveNear is DriveAround that also looks two levels below the path, where a volume with
-// several drives has them.
+// several drives has them. It leaves out what is known to hang.
 func DriveNear(path string) string {
+	if timedpath.Hangs(path) {
+		return ""
+	}
 	if drive := DriveAround(path); drive != "" {
 		return drive
 	}
@@ -37,6 +41,9 @@ func driveBelow(dir string, levels int) string {
 	entries, _ := os.ReadDir(dir) // a directory that cannot be read is rejected later
 	for _, e := range entries {
 		below := filepath.Join(dir, e.Name())
+		if timedpath.Hangs(below) {
+			continue
+		}
 		if IsDrive(below) {
 			return below
 		}
