@@ -168,6 +168,9 @@ func (o *Container) with(parent context.Context, f func(context.Context, *contai
 			defer unlock()
 		}
 	}
+	if err := c.unlockMemberStore(); err != nil {
+		return err
+	}
 	if err := c.checkForm(); err != nil {
 		return err
 	}

@@ -3,7 +3,7 @@
 // [setup.Installer], and runs all services in one process.
 //
 //	container.go, supervisor.go   the start, and the services
-//	child.go                      their process, and its replacement
+//	child.go, memberlock.go       their process, and its replacement
 //	environment.go, config.go     the variables, and the configuration files that follow from them
 //	volume*.go, layout.go         the volume and its disks
 //	variables.go, check.go        unknown variables, and `ashlar config check`
