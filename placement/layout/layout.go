@@ -67,6 +67,8 @@ type Disk struct {
 	Closed bool
 	// Spare, unless it is zero, is how many more seats fit on it.
 	Spare int
+	// leaving: it keeps only its pinned positions. See WithLeaving.
+	leaving bool
 }
 
 // Disks returns the leaves of a map: every disk that is not given up, on a

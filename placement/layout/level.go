@@ -23,6 +23,8 @@ const (
 type judge struct {
 	leaf  map[topology.DiskNum]*node // the disks that may hold pieces
 	rules map[*node]*zoneRule
+	// leaving are the disks whose pieces count although they are not in the tree: see leaving.go.
+	leaving map[topology.DiskNum]*node
 }
 
 // newJudge prepares the caps of the zone rule for groups with width pieces.
@@ -43,7 +45,7 @@ func newJudge(root *node, width int) judge {
 func (p *judge) breaches(row []topology.DiskNum) (cost int) {
 	var at [ashlar.PiecesMax]*node
 	for i, d := range row {
-		at[i] = p.leaf[d]
+		at[i] = p.counted(d)
 	}
 	leaves := at[:len(row)]
 	for i, l := range leaves {
@@ -176,7 +178,7 @@ func (p *reassigner) fits(row []topology.DiskNum, i int, from, to *node) bool {
 	if zone := to.up.up.up; from.up.up.up == zone { // the zone keeps its number of pieces, and the group its order
 		pieces, host, rack := 0, 0, 0
 		for j, d := range row {
-			l := p.leaf[d]
+			l := p.counted(d)
 			if l == nil {
 				continue
 			}

@@ -15,7 +15,12 @@ import (
 //
 // Changes are ordered by group, and are those of table, which is one of m's, over disks.
 func KeepNearby(m *topology.Map, disks []Disk, table [][]topology.DiskNum, changes []Change) []Change {
-	rules := sync.OnceValue(func() *judge { return new(newJudge(grow(disks), len(table[0]))) })
+	rules := sync.OnceValue(func() *judge {
+		root := grow(withoutLeaving(disks))
+		j := newJudge(root, len(table[0]))
+		j.addLeaving(root, disks)
+		return &j
+	})
 	for rest := changes; len(rest) > 0; {
 		end := slices.IndexFunc(rest, func(c Change) bool { return c.Group != rest[0].Group })
 		if end < 0 {

@@ -99,14 +99,12 @@ func Rebalance(disks []Disk, table [][]topology.DiskNum) ([]Change, error) {
 	return RebalanceExcept(disks, table, nil)
 }
 
-// RebalanceExcept is Rebalance, but leaves alone the positions that VacateExcept does. It also leaves alone a
-// group with a pinned position that is not on one of disks: the zone rule cannot count that piece.
+// RebalanceExcept is Rebalance, but leaves alone the positions that VacateExcept does.
 func RebalanceExcept(disks []Disk, table [][]topology.DiskNum, pinned Pinned) ([]Change, error) {
 	p, err := newReassigner(disks, table, pinned)
 	if err != nil {
 		return nil, err
 	}
-	p.pinUncountedGroups()
 	p.vacate()
 	p.spread()
 	p.scatter()
@@ -145,12 +143,12 @@ type zoneRule struct {
 	rack []map[*node]int
 }
 
-func newReassigner(disks []Disk, table [][]topology.DiskNum, pinned Pinned) (*reassigner, error) {
+func newReassigner(all []Disk, table [][]topology.DiskNum, pinned Pinned) (*reassigner, error) {
 	const op = "placement: reseat"
 	if len(table) == 0 {
 		return nil, ashlar.E(op, "", ashlar.Invalid, fmt.Errorf("there is no group table"))
 	}
-	width := len(table[0])
+	disks, width := withoutLeaving(all), len(table[0])
 	if len(disks) < width {
 		return nil, ashlar.E(op, "", ashlar.Invalid, fmt.Errorf(
 			"a group has %d pieces on as many disks, but there are %d disks (%s): add %d more",
@@ -164,6 +162,7 @@ func newReassigner(disks []Disk, table [][]topology.DiskNum, pinned Pinned) (*re
 		judge: newJudge(root, width), root: root, old: table, table: make([][]topology.DiskNum, len(table)),
 		pinned: pinned,
 	}
+	p.addLeaving(root, all)
 	p.setTargets(p.root, map[int]float64{width: float64(len(table))})
 	p.root.walk(func(l *node) { // in a fixed order, because floating-point sums depend on it
 		for n := l.up; n != nil && l.disk != nil && l.disk.Closed; n = n.up {
@@ -257,8 +256,8 @@ func (p *reassigner) close(leaf *node) {
 func (p *reassigner) vacate() {
 	for g, row := range p.table {
 		var filled []int
-		for i, d := range row {
-			if p.leaf[d] != nil || p.pinned(ashlar.GroupID(g), i) {
+		for i := range row {
+			if !p.mustMove(g, i) {
 				continue
 			}
 			if to, _ := p.successor(g, i); to != nil {
@@ -341,17 +340,6 @@ func (p *reassigner) spreadGroup(g int, try func(row []topology.DiskNum, positio
 	p.reorder(g)
 }
 
-// pinUncountedGroups pins all positions of the groups that have a pinned one outside the tree.
-func (p *reassigner) pinUncountedGroups() {
-	pinned, uncounted := p.pinned, make([]bool, len(p.table))
-	for g, row := range p.table {
-		for i, d := range row {
-			uncounted[g] = uncounted[g] || p.leaf[d] == nil && pinned(ashlar.GroupID(g), i)
-		}
-	}
-	p.pinned = func(g ashlar.GroupID, position int) bool { return uncounted[g] || pinned(g, position) }
-}
-
 // allPinned reports whether no position of a group may move.
 func (p *reassigner) allPinned(g int) bool {
 	for i := range p.table[g] {
@@ -378,7 +366,11 @@ func (p *reassigner) likelyHelps(row []topology.DiskNum, position, have int) boo
 func (p *reassigner) successor(g, position int) (*node, int) {
 	row := slices.Clone(p.table[g])
 	before := row[position]
-	row[position] = noDisk
+	for i := range row {
+		if i == position || p.mustMove(g, i) {
+			row[i] = noDisk
+		}
+	}
 	var best *node
 	var cost int
 	for _, zone := range p.root.kids {
@@ -405,7 +397,7 @@ func (p *reassigner) inZone(g int, zone *node, row []topology.DiskNum) *node {
 	var at, openAt [ashlar.PiecesMax]*node
 	in, open := at[:0], openAt[:0]
 	for _, d := range row {
-		if l := p.leaf[d]; l != nil && l.up.up.up == zone {
+		if l := p.counted(d); l != nil && l.up.up.up == zone {
 			in = append(in, l)
 			if !l.disk.Closed {
 				open = append(open, l)

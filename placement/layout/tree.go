@@ -44,12 +44,7 @@ func grow(disks []Disk) *node {
 	for i := range sorted {
 		d := &sorted[i]
 		at := root
-		for _, key := range []uint64{
-			hashString("zone " + d.Zone),
-			hashString("rack " + d.Zone + "\x00" + d.Rack),
-			hashString(fmt.Sprint("host ", d.Host)),
-			hashString("disk " + string(d.ID[:])),
-		} {
+		for _, key := range d.keys() {
 			at = at.kid(key)
 		}
 		at.disk, at.weight, at.disks, at.open = d, float64(d.Weight), 1, one(!d.Closed)
@@ -60,6 +55,16 @@ func grow(disks []Disk) *node {
 		}
 	}
 	return root
+}
+
+// keys returns those of the nodes from the disk's zone down to its leaf.
+func (d *Disk) keys() []uint64 {
+	return []uint64{
+		hashString("zone " + d.Zone),
+		hashString("rack " + d.Zone + "\x00" + d.Rack),
+		hashString(fmt.Sprint("host ", d.Host)),
+		hashString("disk " + string(d.ID[:])),
+	}
 }
 
 // kid returns the last kid if it has the key, else a new one: the disks come sorted.

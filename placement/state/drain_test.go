@@ -125,3 +125,29 @@ func TestAPlanGivesNoDiskASecondPositionOfAGroup(t *testing.T) {
 		t.Errorf("the group is on %v: %v", c.m().Groups[g].Disks, err)
 	}
 }
+
+// A position that is being filled stays on its drained disk, so a rebuild must count it for that zone and host.
+func TestARebuildCountsAPositionThatIsFillingOnADrainedDisk(t *testing.T) {
+	const drained, source = 0, 1 // of one host
+	for failed := 3; failed < 18; failed++ {
+		c := newCrew(t)
+		m := c.m().Clone()
+		for g := range m.Groups {
+			row := m.Groups[g].Disks
+			if i := slices.Index(row, drained); i >= 0 {
+				m.Groups[g].Fills = []topology.Fill{{Position: uint8(i), From: source, Since: m.Epoch}}
+			}
+		}
+		m.Disks[drained].Drain, m.Disks[source].Drain = true, true // otherwise the source would get the positions back
+		c.s = New(c.cfg, m, c.now)
+		id := m.Disks[failed].ID
+		c.fail(int(id[0]-1), int(id[1]), true)
+		c.pass(20 * time.Second)
+		if positionsOf(c.m(), topology.DiskNum(failed)) > 0 || positionsOf(c.m(), drained) == 0 {
+			t.Fatalf("disk %d: it keeps positions, or the drained one has none", failed)
+		}
+		if broken := layout.Check(c.m()); len(broken) > 0 {
+			t.Errorf("after the rebuild of disk %d: %v", failed, broken)
+		}
+	}
+}

@@ -73,7 +73,7 @@ func eachTable(m *topology.Map, places []layout.Disk, pinned layout.Pinned,
 	places = slices.Clone(places)
 	for t := range m.TableCount() {
 		first := ashlar.GroupID(t * m.TableLen())
-		disks, rows := choose(m, t, places), Table(m.View(t))
+		disks, rows := layout.WithLeaving(m, choose(m, t, places)), Table(m.View(t))
 		changes, err := reassign(disks, rows, func(g ashlar.GroupID, position int) bool { return pinned(first+g, position) })
 		changes = layout.KeepNearby(m, disks, rows, changes)
 		if err != nil && len(m.Tables) > 0 {
