@@ -179,3 +179,27 @@ func TestWhatAnOpeningSkipsIsNeitherFreeNorAbsent(t *testing.T) {
 		})
 	}
 }
+
+func TestALastingBadAreaIsOneSetBack(t *testing.T) {
+	for _, first := range []int{8, 28} {
+		for _, bytes := range []int64{4 * ashlar.MiB, ashlar.GiB} {
+			for _, indexed := range []bool{true, false} {
+				d := newCrashedDisk(t)
+				if !indexed {
+					d.opt.IndexDir = t.TempDir()
+				}
+				for opening := range 3 {
+					d.with([][2]int64{{d.places[first], d.places[first] + bytes}}, func(wal *segment.Log, _ []int64) {
+						if setBack := wal.SetBackFrom() != 0; setBack != (opening == 0) {
+							t.Errorf("%d bytes from piece %d, with the index: %t: opening %d is a set-back: %t", bytes, first, indexed, opening, setBack)
+						}
+						wal.SetBackReported(wal.SetBackFrom())
+						if err := wal.Compact(t.Context()); err != nil {
+							t.Fatal(err)
+						}
+					})
+				}
+			}
+		}
+	}
+}

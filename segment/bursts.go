@@ -5,7 +5,8 @@ package segment
 // No index lists those records, so the search reads with full effort, and the device skips nothing for it. But each
 // failure takes a drive seconds. So after a bad block the steps grow until a read succeeds, and then go back to the
 // last bad one. The blocks between two failures count as bad, for all readers of one Open. Like those that have
-// failed, they set their segment aside if they may hide a record (unreadable.go).
+// failed, they set their segment aside if they may hide a record (unreadable.go). The log returns to them
+// for a piece that exists nowhere else (hidden.go).
 //
 // No step passes the first block of a segment, so no segment counts as unreadable without a read of its header.
 

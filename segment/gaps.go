@@ -17,6 +17,16 @@ func (all extents) overlap(from, to int64) bool {
 	return slices.ContainsFunc(all, func(e extent) bool { return max(e.from, from) < min(e.to, to) })
 }
 
+// from returns the parts at or after an offset.
+func (all extents) from(off int64) (parts extents) {
+	for _, e := range all {
+		if e.to > off {
+			parts = append(parts, extent{max(e.from, off), e.to})
+		}
+	}
+	return parts
+}
+
 // skipFailed notes that the block at pos has failed with err, and returns the next one.
 func (w *window) skipFailed(pos int64, err error) int64 {
 	pos &^= w.block - 1

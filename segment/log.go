@@ -169,6 +169,7 @@ type Log struct {
 	unsettled unsettled
 	vanished  vanished
 	remnants  sync.Map // []remnant by Key; only Open adds to it: see remnants.go
+	hidden    hidden
 	sampler   sampler
 	readable  atomic.Int64 // offset of a block that Open has read: see probe
 	run       uint64       // see Run

@@ -106,6 +106,7 @@ func (l *Log) start() {
 		go w.settle()
 	}
 	go l.compact.run() // likewise
+	l.startSearch()
 }
 
 // recovery is the work of Open, in the order of its methods.
@@ -298,7 +299,7 @@ func (r *recovery) reset() {
 	}
 	r.seals, r.top, r.damaged = nil, r.anchor.SequenceMin, map[place]bool{}
 	r.aside, r.twins, r.partial = nil, nil, nil
-	l.compact.searches = map[int]search{}
+	l.compact.searches, l.hidden.gaps = map[int]search{}, nil
 	r.replayed, r.holdings = map[int]bool{}, make([]holdings, len(l.table))
 	l.generation.Store(r.anchor.GenerationMin)
 }

@@ -78,6 +78,7 @@ func (l *Log) located(op string, key Key, fn func(r *row) error) error {
 // Corrupt (if a CorruptError or a bad block is the cause, the rest of the piece may be sound),
 // Unavailable (deadline, or another I/O error, which is then the cause), Busy (see sparing.go).
 // A piece of which a crash has left a part is not stored, but Corrupt, and its intact cells can be read singly.
+// A read of no bytes says that an absent piece is needed and exists nowhere else: see hidden.go.
 func (l *Log) ReadAt(ctx context.Context, key Key, dst []byte, off int64) error {
 	_, err := l.ReadSummed(ctx, key, dst, off)
 	return err
@@ -102,6 +103,16 @@ func (l *Log) ReadSummed(ctx context.Context, key Key, dst []byte, off int64) (s
 		}
 		return err
 	})
+	if ashlar.Is(err, ashlar.NotFound) {
+		if len(dst) == 0 {
+			l.hidden.want(key)
+		}
+		if x, ok := l.hidden.piece(key); ok {
+			if err = l.readHidden(ctx, x, dst, off); err == nil {
+				return crc32.Checksum(dst, castagnoli), nil
+			}
+		}
+	}
 	if ashlar.Is(err, ashlar.NotFound) || ashlar.Is(err, ashlar.Corrupt) {
 		sum, err = l.readRemnants(ctx, key, dst, off, err)
 	}
@@ -269,6 +280,9 @@ func (l *Log) Describe(ctx context.Context, key Key) (Record, error) {
 		rec, err = l.readHeader(ctx, r)
 		return err
 	})
+	if x, ok := l.hidden.piece(key); ok && ashlar.Is(err, ashlar.NotFound) {
+		return recordOf(&x.Record), nil
+	}
 	return rec, err
 }
 
@@ -300,8 +314,12 @@ func (l *Log) decodeHeader(r *row, p []byte) (Record, error) {
 	if !l.isAt(&h, r) {
 		return Record{}, format.ErrAbsent
 	}
-	return Record{Key: r.key(), Group: h.Group, Code: h.Code, StripeBytes: h.StripeBytes, Owner: h.Owner, NamesKey: h.NamesKey,
-		Written: time.Unix(0, h.Written).UTC()}, nil
+	return recordOf(&h), nil
+}
+
+func recordOf(h *format.Record) Record {
+	return Record{Key: Key{h.Stripe, h.Piece}, Group: h.Group, Code: h.Code, StripeBytes: h.StripeBytes, Owner: h.Owner, NamesKey: h.NamesKey,
+		Written: time.Unix(0, h.Written).UTC()}
 }
 
 // isAt reports whether the header is that of the record which the row names.

@@ -254,9 +254,11 @@ func (r *recovery) salvage(i int, v verdict) error {
 	hidden := v.badHeaders == 2 && w.bad.overlap(0, 3*w.block)
 	switch {
 	case err != nil || !ok && w.errs+v.failedReads() > 0:
+		l.hidden.addGaps(i, w.bad)
 		return r.setAside(i, segLost, format.Life{}, &found{})
 	case !ok && hidden:
 		l.compact.searches[i] = search{v.badHeaders, v.badTrailers, w.bad}
+		l.hidden.addGaps(i, w.bad)
 		return r.setAside(i, segLost, format.Life{}, &found{})
 	case !ok && v.state == segOpen:
 		return r.replay(i, v)
@@ -386,13 +388,16 @@ func (r *recovery) take(i int, c *contents) error {
 	}
 	r.noteLife(v.life.Generation, f.top)
 	s.top.Store(f.top)
-	if complete, err := r.knowsAllRecords(i, c); err != nil {
+	if indexedEnd, complete, err := r.knowsAllRecords(i, c); err != nil {
 		return err
 	} else if !complete {
 		r.seals = append(r.seals, seal{i, v.life, *f, int64(l.block)}) // so that the sweep reports what is missing
+		// Earlier blocks hide nothing, and may only be suspected: see sparingIndexed.
+		bad := f.badBlocks.from(indexedEnd)
 		if f.unreadable+v.failedReads() == 0 {
-			l.compact.searches[i] = search{v.badHeaders, v.badTrailers, f.badBlocks}
+			l.compact.searches[i] = search{v.badHeaders, v.badTrailers, bad}
 		}
+		l.hidden.addGaps(i, bad)
 		return r.setAside(i, segOpen, v.life, f)
 	}
 	claimed := len(f.entries)+len(f.doubtful)+len(f.partial) > 0

@@ -126,6 +126,7 @@ func (l *Log) segmentsWithRemnants() map[int]bool {
 
 // dropRemnants is called once a key has been appended or deleted.
 func (l *Log) dropRemnants(key Key) error {
+	l.hidden.forget(key)
 	all := l.remnantsOf(key)
 	if len(all) == 0 {
 		return nil

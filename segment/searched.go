@@ -74,6 +74,7 @@ func (r *recovery) staysAside(i int, v verdict) (bool, error) {
 	for _, e := range last.badBlocks {
 		l.damagedAt(i, e.from, true)
 	}
+	l.hidden.addGaps(i, last.badBlocks)
 	s.marks.Or(markUnlisted)
 	r.aside = append(r.aside, i)
 	return true, nil

@@ -55,22 +55,23 @@ func (r *recovery) watchForOutage() (stop func()) {
 }
 
 // knowsAllRecords reports whether the scan of segment i and the index together have all of its records.
-func (r *recovery) knowsAllRecords(i int, c *contents) (bool, error) {
+// End is the result of indexedEnd if that was needed, or 0.
+func (r *recovery) knowsAllRecords(i int, c *contents) (end int64, all bool, err error) {
 	l, v, f := r.log, &c.verdict, &c.found
 	if f.unreadable+v.failedReads() > 0 {
-		return false, nil
+		return 0, false, nil
 	}
 	if !r.known || l.table[i].wasSetAside() {
-		return v.badHeaders < 2 && !f.mayHideRecords(0), nil // unreadable headers may be of a later life
+		return 0, v.badHeaders < 2 && !f.mayHideRecords(0), nil // unreadable headers may be of a later life
 	}
 	if !f.mayHideRecords(0) {
-		return true, nil
+		return 0, true, nil
 	}
-	end, err := l.indexedEnd(r.ctx, i)
+	end, err = l.indexedEnd(r.ctx, i)
 	if r.ctx.Err() != nil {
-		return false, l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, context.Cause(r.ctx))
+		return 0, false, l.fail("open", fmt.Sprintf("seg=%d", i), ashlar.Unavailable, context.Cause(r.ctx))
 	}
-	return end > 0 && !f.mayHideRecords(end), l.wrapIndex("open", "", err)
+	return end, end > 0 && !f.mayHideRecords(end), l.wrapIndex("open", "", err)
 }
 
 // isWritersSegment reports whether a known index has that life of segment i as a writer left it.

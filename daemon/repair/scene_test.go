@@ -40,16 +40,18 @@ type scene struct {
 func play(t *testing.T, name string, test func(*testing.T, *scene)) { playOn(t, name, disks, test) }
 
 func playOn(t *testing.T, name string, disks int, test func(*testing.T, *scene)) {
-	t.Run(name, func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) {
-			s := &scene{Cluster: memdisks.New(disks, []topology.DiskNum{0, 1, 2, 3, 4, 5}), t: t, pool: buffer.NewPool()}
-			s.x = memdisks.Stripe{ID: ashlar.StripeID{1}, Code: ashlar.Code{K: 4, M: 2}, Bytes: 4 * pieceBytes, Owner: ashlar.Owner{Bucket: ashlar.BucketID{7}, Key: "k"}, Written: time.Now()}
-			s.cfg = Config{Dir: "repair", FS: vfs.NewMem(), Maps: s.Map, Dial: s.Dial, Memory: s.pool.Share(4 * ashlar.MiB), Log: slog.New(slog.NewTextHandler(s, nil))}
-			defer s.pool.Close()
-			defer s.close()
-			test(t, s)
-		})
-	})
+	t.Run(name, func(t *testing.T) { synctest.Test(t, inScene(disks, test)) })
+}
+
+func inScene(disks int, test func(*testing.T, *scene)) func(*testing.T) {
+	return func(t *testing.T) {
+		s := &scene{Cluster: memdisks.New(disks, []topology.DiskNum{0, 1, 2, 3, 4, 5}), t: t, pool: buffer.NewPool()}
+		s.x = memdisks.Stripe{ID: ashlar.StripeID{1}, Code: ashlar.Code{K: 4, M: 2}, Bytes: 4 * pieceBytes, Owner: ashlar.Owner{Bucket: ashlar.BucketID{7}, Key: "k"}, Written: time.Now()}
+		s.cfg = Config{Dir: "repair", FS: vfs.NewMem(), Maps: s.Map, Dial: s.Dial, Memory: s.pool.Share(4 * ashlar.MiB), Log: slog.New(slog.NewTextHandler(s, nil))}
+		defer s.pool.Close()
+		defer s.close()
+		test(t, s)
+	}
 }
 
 func (s *scene) Write(p []byte) (int, error) {

@@ -78,6 +78,7 @@ type Pieces interface {
 	PutPiece(ctx context.Context, p *Piece) error
 	// GetPiece fills dst with verified bytes. Kinds: NotFound (disk or piece),
 	// Corrupt, Stale, Unavailable, Invalid (range beyond the piece).
+	// An empty dst says that the piece is needed and exists nowhere else: a disk that lacks it searches its bad areas.
 	GetPiece(ctx context.Context, r PieceRange, dst []byte) error
 	// DescribePiece returns what the disk keeps about a piece besides its bytes,
 	// read from the record's header: Data is nil and Sum 0. The range's Off means
