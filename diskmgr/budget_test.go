@@ -234,17 +234,32 @@ func TestAClearedAreaIsNotSearchedAgain(t *testing.T) {
 	var reports []MediaError
 	m.mediaError = func(e MediaError) { reports = append(reports, e) }
 	scan()
+	if first < 3 || s.failures != 1 {
+		t.Errorf("%d reads have failed in the first scan, and %d in the second", first, s.failures)
+	}
 	if len(reports) != 1 || !reports[0].Cleared {
 		t.Errorf("want one report of known damage: %+v", reports)
 	}
 	(&Disk{monitor: m}).RetryBadPlaces()
 	s.now = s.now.Add(clearedFor)
+	(&Disk{monitor: m}).RetryBadPlaces() // for another fault
 	scan()
 	if len(reports) != 2 || reports[1].Cleared {
 		t.Errorf("a day after the clear, want a report of new damage: %+v", reports)
 	}
-	if first < 3 || s.failures != 1 {
-		t.Errorf("%d reads have failed in the first scan, and %d in the second", first, s.failures)
+}
+
+func TestABadBlockInAClearedAreaIsNoNewDamage(t *testing.T) {
+	m, s := scratchedMonitor(64*ashlar.MiB, 30*time.Second)
+	for off := s.from; off < s.to; off += ashlar.MiB {
+		m.read(make([]byte, 4096), off, diskstate.SkipSuspected)
+	}
+	(&Disk{monitor: m}).RetryBadPlaces()
+	var reports []MediaError
+	m.mediaError = func(e MediaError) { reports = append(reports, e) }
+	m.remember(s.from + 4096)
+	if len(reports) != 1 || !reports[0].Cleared {
+		t.Errorf("want one report of known damage: %+v", reports)
 	}
 }
 

@@ -212,8 +212,9 @@ func (m *monitor) remember(off int64) {
 	added := m.mu.bad.add(b)
 	m.mu.Unlock()
 	if added {
+		cleared := m.wasCleared(off, m.BlockBytes())
 		since, _ := m.suspect(off, m.BlockBytes())
-		m.mediaError(MediaError{Offset: off, BadBlock: true, Since: since})
+		m.mediaError(MediaError{Offset: off, BadBlock: true, Since: since, Cleared: cleared})
 	}
 }
 
@@ -358,9 +359,9 @@ func (d *Disk) RetryBadPlaces() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.mu.suspected) > 0 {
-		m.mu.cleared, m.mu.suspected = m.mu.suspected, nil
+		m.mu.cleared, m.mu.suspected, m.mu.clearedAt = m.mu.suspected, nil, m.now()
 	}
-	m.mu.budget.paidAt, m.mu.clearedAt = time.Time{}, m.now()
+	m.mu.budget.paidAt = time.Time{}
 	for i := range m.mu.bad {
 		m.mu.bad[i].retry = time.Time{}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"ashlar"
 	"ashlar/segment/simdev"
 )
 
@@ -79,8 +80,23 @@ func TestASetBackIsKeptBeforeTheIndexForgetsIt(t *testing.T) {
 	d.restart(d.dev.Snapshot(100), true)
 	var keptRun uint64
 	var keptSetBack bool
-	d.opt.KeepRun = func(run uint64, setBack bool) { keptRun, keptSetBack = run, setBack }
+	then := vfs.NewMem()
+	d.opt.KeepRun = func(run uint64, setBack bool) {
+		keptRun, keptSetBack = run, setBack
+		if _, err := vfs.Clone(d.fs, then, d.opt.IndexDir, d.opt.IndexDir); err != nil {
+			t.Error(err)
+		}
+	}
 	d.restart(original, true)
+	x, err := openIndex(d.opt.IndexDir, then, ashlar.MiB, d.log.opt.Log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if id, _ := x.identity(); id.run == keptRun {
+		t.Error("the index had the new run before the set-back was kept")
+	}
+	x.close()
+	d.opt.KeepRun = nil
 	if keptRun != d.log.Run() || !keptSetBack {
 		t.Fatalf("it kept the run %d of %d, and the set-back: %t", keptRun, d.log.Run(), keptSetBack)
 	}
