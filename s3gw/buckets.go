@@ -44,6 +44,9 @@ func (c *call) document() ([]byte, error) {
 		var buf bytes.Buffer
 		buf.Grow(min(int(c.body.Bytes())+bytes.MinRead, documentStartBytes))
 		_, err := buf.ReadFrom(c.body)
+		if err == nil {
+			err = c.awaitSettingTurn(buf.Bytes())
+		}
 		c.doc = &document{buf.Bytes(), err}
 		c.auditDocument()
 	}

@@ -132,7 +132,7 @@ func (c *call) memoryUsedUp() error {
 // overloadLasts is for how long a gateway rejects requests before a person is told. A burst ends sooner.
 const overloadLasts = 2 * time.Minute
 
-// overload describes a lasting lack of memory for requests, or is empty.
+// overload describes a lasting lack of memory or time for requests, or is empty.
 func (s *Server) overload() string {
 	o, found := s.memory.Overload()
 	if !found || o.Last.Sub(o.First) < overloadLasts {

@@ -335,6 +335,7 @@ func (c *call) finish() {
 		s.inflight.Add(-1)
 	}
 	c.memory.Release()
+	c.costs.turn.Release()
 	if !c.writeBy.IsZero() {
 		http.NewResponseController(c.w).SetWriteDeadline(time.Time{})
 	}

@@ -3,7 +3,9 @@ package s3gw
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"sync/atomic"
@@ -42,13 +44,35 @@ type costSharer interface {
 type costs struct {
 	begun, alone bool
 	estimate     int64
-	uncharged    atomic.Int64 // bytes
-	waited       atomic.Int64 // for its pace or a rate of bytes
+	turn         *fairshare.Hold // of a large setting
+	uncharged    atomic.Int64    // bytes
+	waited       atomic.Int64    // for its pace or a rate of bytes
 }
 
+// spend is for a step of work that has begun, which goes on when it has waited too long.
 func (c *call) spend(ctx context.Context, cost int64) error {
+	if err := c.spendOrGiveUp(ctx, cost); !errors.Is(err, fairshare.ErrBusy) {
+		return err
+	}
+	return nil
+}
+
+func (c *call) spendOrGiveUp(ctx context.Context, cost int64) error {
 	waited, err := c.s.governor.Spend(ctx, c.owner(), cost)
 	c.costs.waited.Add(int64(waited))
+	return err
+}
+
+// spendToBegin rejects a request that has waited too long. Otherwise a burst would be served as one, only later.
+func (c *call) spendToBegin(cost int64) error {
+	if c.bulk != nil {
+		return c.spend(c.ctx, cost)
+	}
+	err := c.spendOrGiveUp(c.ctx, cost)
+	if errors.Is(err, fairshare.ErrBusy) {
+		c.s.memory.Reject()
+		return slowDown(time.Second, "Your share of this gateway's time is used up, because other clients need it too. Send fewer requests at once.")
+	}
 	return err
 }
 
@@ -63,7 +87,7 @@ func (c *call) spendOnRequest() error {
 			c.s.governor.Reassign(*payer, c.owner(), handshakeCost)
 		}
 	}
-	return c.spend(c.ctx, requestCost+textFactor*int64(len(c.r.RequestURI)))
+	return c.spendToBegin(requestCost + textFactor*int64(len(c.r.RequestURI)))
 }
 
 // spendOnText charges documents by the memory that they may need. observe refunds what was too much.
@@ -72,7 +96,27 @@ func (c *call) spendOnText(memory int64) error {
 		return nil
 	}
 	c.costs.estimate += memory
-	return c.spend(c.ctx, memory)
+	return c.spendToBegin(memory)
+}
+
+// A large setting of a bucket is parsed, stored and copied to the partitions in steps that no pacing can divide,
+// and two for one bucket make each other begin again. So a client has one in progress at a time.
+const (
+	largeSettingBytes = 64 * ashlar.KiB
+	settingShare      = 100
+)
+
+// newSettingBudget has room for a second client. Only the memory for requests bounds its queue.
+func newSettingBudget() *fairshare.Budget {
+	return fairshare.New(2*settingShare, math.MaxInt32, math.MaxInt64)
+}
+
+// awaitSettingTurn is for a document that has arrived, so that no slow client holds a turn.
+func (c *call) awaitSettingTurn(doc []byte) (err error) {
+	if len(doc) > largeSettingBytes && c.route != nil && c.route.on == onBucket && c.route.method == http.MethodPut {
+		c.costs.turn, err = c.s.settings.Take(c.ctx, c.owner(), settingShare)
+	}
+	return err
 }
 
 func (c *call) spendOnBytes(n int) error {

@@ -6,8 +6,10 @@ import (
 	"encoding/base64"
 	"io"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -25,10 +27,15 @@ type ledger struct {
 	mu       sync.Mutex
 	spent    map[string]int64 // by account
 	observed []governor.Observation
+	// givesUpAt is the cost from which an expense exhausts its patience, if it is set.
+	givesUpAt int64
 }
 
 func (l *ledger) Spend(ctx context.Context, c fairshare.Client, cost int64) (time.Duration, error) {
 	l.Refund(c, -cost)
+	if l.givesUpAt > 0 && cost >= l.givesUpAt {
+		return time.Hour, fairshare.ErrBusy
+	}
 	return time.Hour, ctx.Err()
 }
 
@@ -106,6 +113,47 @@ func TestWorkCostsWhatItMoves(t *testing.T) {
 		if (len(observed) == 1) != c.observed || c.observed && (observed[0].Took > 0 || !observed[0].Alone) {
 			t.Errorf("%s %s was observed as %+v; want that (%t) alone and without its waits", c.method, c.target, observed, c.observed)
 		}
+	}
+}
+
+func TestOnlyWorkThatHasNotBegunIsRejectedAfterItsWait(t *testing.T) {
+	g := start(t).withBucket(t, "bucket")
+	waitFor(t, func() bool { return g.server.inflight.Load() == 0 })
+	put := testCall{method: "PUT", target: "/bucket/big", body: strings.Repeat("x", 4*transferStep)}
+	for givesUpAt, want := range map[int64]int{transferStep: http.StatusOK, requestCost: http.StatusServiceUnavailable} {
+		g.server.governor = &ledger{givesUpAt: givesUpAt}
+		if w := g.serve(g.request(t, forms[0], put)); w.Code != want {
+			t.Errorf("giving up at %d: %d %s, want %d", givesUpAt, w.Code, w.Body, want)
+		}
+	}
+	if _, found := g.server.memory.Overload(); !found {
+		t.Error("the rejection does not count as overload")
+	}
+}
+
+func TestLargeSettingsTakeTurns(t *testing.T) {
+	g := start(t)
+	owner := fairshare.Client{Account: testAccount}
+	other, err := g.server.settings.Take(t.Context(), owner, settingShare)
+	if err != nil {
+		t.Fatal(err)
+	}
+	put := func(padding int) int {
+		doc := "<CreateBucketConfiguration>" + strings.Repeat(" ", padding) + "</CreateBucketConfiguration>"
+		return g.serve(g.request(t, forms[0], testCall{method: "PUT", target: "/bucket" + strconv.Itoa(padding), body: doc})).Code
+	}
+	done := make(chan int)
+	go func() { done <- put(largeSettingBytes) }()
+	waitFor(t, func() bool { _, waiting := g.server.settings.Load(); return waiting == 1 })
+	if status := put(0); status != http.StatusOK {
+		t.Errorf("a small setting got %d", status)
+	}
+	other.Release()
+	if status := <-done; status != http.StatusOK {
+		t.Errorf("the large setting got %d", status)
+	}
+	if held, _ := g.server.settings.Load(); held != 0 {
+		t.Errorf("%d is still held", held)
 	}
 }
 

@@ -346,6 +346,7 @@ type Server struct {
 	memory   *fairshare.Budget
 	governor costSharer
 	bulks    *fairshare.Budget // of their objects in flight
+	settings *fairshare.Budget // large ones in progress
 	idSeed   uint64
 	idNext   atomic.Uint64
 
@@ -386,7 +387,7 @@ func New(o Options) *Server {
 	o.Limits.setDefaults()
 	s := &Server{
 		outages: rate.Sometimes{Interval: 10 * time.Second}, memory: newMemoryBudget(&o.Limits), bulks: newBulkBudget(),
-		governor: governor.New(patience), sleep: ashlar.Sleep,
+		governor: governor.New(patience), settings: newSettingBudget(), sleep: ashlar.Sleep,
 		backend: o.Backend, now: o.Clock, region: o.Region, anyRegion: o.AnyRegion,
 		defaultCORS: allowOrigins(o.CORSOrigins), hostID: o.HostID, plainKeys: o.PlainKeys, proxies: o.TrustedProxies, log: o.Log, limits: o.Limits, refused: refusedBounds, routes: newRouteTable(routes), idSeed: rand.Uint64(),
 		accounts: accounts, ownership: o.ObjectOwnership, rgw: o.Answers == AnswersRGW, minio: o.Answers == AnswersMinIO,

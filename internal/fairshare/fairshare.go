@@ -102,9 +102,7 @@ func (b *Budget) Take(ctx context.Context, c Client, amount int64) (*Hold, error
 		err = ctx.Err()
 	case <-time.After(b.patience):
 		err = ErrBusy
-		b.mu.Lock()
-		b.reject()
-		b.mu.Unlock()
+		b.Reject()
 	}
 	h.Release()
 	return nil, err

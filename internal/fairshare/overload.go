@@ -22,6 +22,13 @@ func (b *Budget) Overload() (Overload, bool) {
 	return b.overload, time.Since(b.overload.Last) < calm
 }
 
+// Reject notes that a request was rejected for the lack of something else.
+func (b *Budget) Reject() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.reject()
+}
+
 // reject notes a rejection. It names the heaviest client only once a minute, so that the report rarely changes.
 func (b *Budget) reject() {
 	now, o := time.Now(), &b.overload

@@ -36,7 +36,7 @@ func TestGatewayAndBackupCodes(t *testing.T) {
 		"events": {func(g *GatewayReport, _ *Backups) { g.Queues.EventsBehind = "target lake" },
 			"EVENTS_BEHIND warning Events wait for their target: target lake."},
 		"overload": {func(g *GatewayReport, _ *Backups) { g.Queues.Overload = "since noon" },
-			"OVERLOADED warning Gateway g2 has had too little memory for all requests since noon."},
+			"OVERLOADED warning Gateway g2 has had too little memory or time for all requests since noon."},
 		"full queue": {func(g *GatewayReport, _ *Backups) { g.Queues.EventsFull = "target lake" },
 			"EVENT_QUEUE_FULL warning An event queue is full, so the changes that fill it get 503: target lake."},
 		"replication": {func(g *GatewayReport, _ *Backups) { g.Queues.ReplicationBehind = "bucket b" },

@@ -20,7 +20,7 @@ func (r *raiser) queues() {
 		all.ReplicationBehind = cmp.Or(all.ReplicationBehind, q.ReplicationBehind)
 		if q.Overload != "" {
 			r.add(Overloaded, s.String(), "slow that client down with ashlar limit set, or give the gateway more memory, or add a gateway",
-				"Gateway %s has had too little memory for all requests %s.", s.Name, oneLine(q.Overload))
+				"Gateway %s has had too little memory or time for all requests %s.", s.Name, oneLine(q.Overload))
 		}
 	}
 	if all.EventsFull != "" {

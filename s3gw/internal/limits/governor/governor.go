@@ -7,6 +7,7 @@
 package governor
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"runtime"
@@ -57,12 +58,10 @@ type share struct {
 	users    map[string]*spender
 	heaviest *spender
 	waiting  []*spender // users, in the order of their turns
-	waitedAt time.Time
 	timer    *time.Timer
 
-	flow, peak fading          // rates
-	limit      fading          // a rate that grows, or 0
-	excused    map[kind]fading // latencies that it is not blamed for
+	flow, peak fading  // rates
+	limit      growing // a rate, or 0
 	balance    float64
 	// express is what light users may still spend ahead of the queue. They get at most half of the rate,
 	// because every new user and address looks light.
@@ -75,7 +74,7 @@ type expense struct {
 	granted chan struct{}
 }
 
-// fading is a number that halves again and again. With a negative half-life, it doubles.
+// fading is a number that halves again and again.
 type fading struct {
 	value  float64
 	at     time.Time
@@ -105,7 +104,8 @@ func New(patience time.Duration) *Governor {
 		accounts: map[string]*spender{}, steering: steering{idle: map[kind]time.Duration{}}}
 }
 
-// Spend waits until the client may do something of that cost. It fails only with the context's error.
+// Spend waits until the client may do something of that cost. It fails with the context's error, or with
+// fairshare.ErrBusy when its patience ends.
 func (g *Governor) Spend(ctx context.Context, c fairshare.Client, cost int64) (waited time.Duration, err error) {
 	g.mu.Lock()
 	now := time.Now()
@@ -125,10 +125,11 @@ func (g *Governor) Spend(ctx context.Context, c fairshare.Client, cost int64) (w
 	case <-e.granted:
 	case <-time.After(g.patience):
 		g.leaveQueue(a, u, e, e.cost)
+		err = fairshare.ErrBusy
 	case <-ctx.Done():
 		g.leaveQueue(a, u, e, 0)
 	}
-	return time.Since(now), ctx.Err()
+	return time.Since(now), cmp.Or(ctx.Err(), err)
 }
 
 // passes charges an expense that need not queue.
@@ -195,8 +196,8 @@ func (g *Governor) find(c fairshare.Client, now time.Time) (a, u *spender) {
 	}
 	a = g.accounts[c.Account]
 	if a == nil {
-		a = &spender{used: fading{halves: useHalves}, share: &share{users: map[string]*spender{}, excused: map[kind]fading{},
-			flow: fading{halves: flowHalves}, peak: fading{halves: peakHalves}, limit: fading{halves: -limitDoubles}}}
+		a = &spender{used: fading{halves: useHalves}, share: &share{users: map[string]*spender{},
+			flow: fading{halves: flowHalves}, peak: fading{2 * g.start, now, peakHalves}}}
 		g.accounts[c.Account] = a
 	}
 	u = a.users[c.User]
@@ -281,7 +282,6 @@ func (g *Governor) grant(a *spender, now time.Time) {
 	if len(a.waiting) == 0 || a.timer != nil {
 		return
 	}
-	a.waitedAt = now
 	due := time.Duration(-a.balance / rate * float64(time.Second))
 	a.timer = time.AfterFunc(min(max(due, time.Millisecond), freeBurst), func() {
 		g.mu.Lock()

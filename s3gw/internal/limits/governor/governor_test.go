@@ -35,10 +35,11 @@ type world struct {
 	// delay is added to each request, whatever the load. It is called under mu.
 	delay func() time.Duration
 
-	mu      sync.Mutex
-	freeAt  time.Time
-	running int
-	took    map[fairshare.Client][]time.Duration // with the wait for the pace
+	mu       sync.Mutex
+	freeAt   time.Time
+	running  int
+	arrivals []time.Time                          // at the store
+	took     map[fairshare.Client][]time.Duration // with the wait for the pace
 }
 
 func simulate(t *testing.T, start, check func(*testing.T, *world)) {
@@ -75,6 +76,7 @@ func (w *world) request(c fairshare.Client) error {
 		return err
 	}
 	w.mu.Lock()
+	w.arrivals = append(w.arrivals, time.Now())
 	w.freeAt = time.Now().Add(max(time.Until(w.freeAt), 0) + time.Second*step/capacity)
 	served := time.Until(w.freeAt) + w.delay()
 	w.mu.Unlock()
@@ -196,6 +198,38 @@ func TestCostsThatAreTooLowAreFollowed(t *testing.T) {
 	})
 }
 
+// Some work delays others long before the store is busy all the time.
+func TestHarmAtTheFloorIsNotExcused(t *testing.T) {
+	simulate(t, func(_ *testing.T, w *world) {
+		w.delay = func() time.Duration {
+			const window = 100 * time.Millisecond
+			before, _ := slices.BinarySearchFunc(w.arrivals, time.Now().Add(-window), time.Time.Compare)
+			if float64(len(w.arrivals)-before)*step/window.Seconds() > capacity/4 {
+				return 100 * time.Millisecond
+			}
+			return 2 * time.Millisecond
+		}
+		w.send(quiet, 1, 0, 10*time.Millisecond)
+		w.send(noisy, 100, time.Second, 0)
+	}, func(t *testing.T, w *world) {
+		took := slices.Sorted(slices.Values(w.took[quiet]))
+		if got := took[len(took)*95/100]; got > 20*time.Millisecond {
+			t.Errorf("the 95th percentile is %v", got)
+		}
+		w.wantShare(t, 0.05, noisy)
+	})
+}
+
+func TestALateRequestAtTheStartCostsLittle(t *testing.T) {
+	simulate(t, func(_ *testing.T, w *world) {
+		w.send(quiet, 1, 0, 10*time.Millisecond)
+		time.Sleep(time.Second)
+		_, _ = w.Spend(w.ctx, noisy, 40*ashlar.MiB)
+		w.Observe(Observation{Client: quiet, Began: time.Now(), Took: time.Hour})
+		w.send(noisy, 8, 0, 0)
+	}, func(t *testing.T, w *world) { w.wantShare(t, 0.75, noisy) })
+}
+
 func TestAStallCostsLittle(t *testing.T) {
 	simulate(t, func(_ *testing.T, w *world) {
 		w.send(noisy, 8, 0, 0)
@@ -266,7 +300,7 @@ func TestWaitsEndAndLeaveNothing(t *testing.T) {
 		}
 		go g.Spend(t.Context(), noisy, ashlar.GiB)
 		synctest.Wait()
-		if waited, err := g.Spend(t.Context(), noisy, 1); waited != time.Second || err != nil {
+		if waited, err := g.Spend(t.Context(), noisy, 1); waited != time.Second || !errors.Is(err, fairshare.ErrBusy) {
 			t.Errorf("an expense behind a large one waited %v: %v", waited, err)
 		}
 		time.Sleep(2 * forgetAfter)

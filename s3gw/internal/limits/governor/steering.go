@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"math/bits"
+	"slices"
 	"time"
 
 	"ashlar"
@@ -12,6 +13,7 @@ import (
 
 // A heavy account's limit is steered like TCP's window: it falls when a light client's request is late, and
 // grows in between. So it has no effect on a client that is alone or among equals, or where nobody suffers.
+// Below a floor it falls only if a probe has shown that the heavy accounts are the cause.
 
 const (
 	// A request is late if it takes lateFactor times as long as its kind does on an idle gateway, and lateMargin more.
@@ -19,22 +21,40 @@ const (
 	// The light clients' requests are evaluated together for a period, and count if one in lateOneIn was late.
 	// Among very many, some are always late.
 	period, lateOneIn = 50 * time.Millisecond, 4
+	// A late request is put down to chance if it is not veryLate, and the chanceRun before it were on time.
+	veryLate, chanceRun = 2, 12
 
-	cutTo        = 0.8
-	limitDoubles = 4 * time.Second
+	// A cut leaves that much of a rate: less, the later the request was.
+	cutMost, cutLeast = 0.5, 0.8
 	// pauseMax bounds how long the heavy accounts stop after a cut, so that what has queued up drains.
 	pauseMax = 100 * time.Millisecond
+	// limitDoubles is when a limit has doubled after a cut.
+	limitDoubles = 3 * time.Second
 
-	// If requests are late although the heavy accounts are down to their peak rate divided by floorDivisor, something
-	// else is probably the cause. More latency is then excused, and the limits grow again.
-	floorDivisor = 4
-	limitMin     = 2 * ashlar.MiB
+	// An account's floor is its peak rate divided by floorDivisor.
+	floorDivisor = 2.5
 	peakHalves   = time.Minute
-	excuseHalves = time.Minute
+	limitMin     = 2 * ashlar.MiB
 
 	// sharedFor is how long the others are paced after a client's last observed request.
 	sharedFor = 10 * time.Second
 )
+
+// growing is a limit that doubles ever faster, so that one that was cut by chance is soon gone.
+type growing struct {
+	value float64
+	at    time.Time
+}
+
+func (l *growing) get(now time.Time) float64 {
+	if l.value == 0 {
+		return 0
+	}
+	age := float64(now.Sub(l.at)) / float64(limitDoubles)
+	return l.value * math.Exp2(age*age)
+}
+
+func (l *growing) set(value float64, now time.Time) { l.value, l.at = value, now }
 
 // kind is a class of requests that take about equally long.
 type kind struct {
@@ -69,6 +89,8 @@ type steering struct {
 	checkedAt      time.Time
 	cutAt          time.Time
 	observed, late int
+	onTime         int // requests in a row
+	probe          probe
 }
 
 // learnIdle rises faster than it falls, and so stays near the slower requests, but one outlier moves it little.
@@ -101,6 +123,15 @@ func (g *Governor) Observe(o Observation) {
 	g.latest[0].at = now
 	a, u := g.find(o.Client, now)
 	k := kind{o.Operation, bits.Len64(uint64(o.Bytes / smallBytes))}
+	target := lateFactor*cmp.Or(g.idle[k], k.presumedIdle()) + lateMargin
+	lateness := float64(o.Took) / float64(target)
+	if g.probe.isRunning(now) {
+		// Not by lightness, which a client can lose while the others are stopped.
+		if stopped := a.limit.at.Equal(g.probe.began); !stopped || u.lightBeside(a.heaviest, now) {
+			g.followProbe(o.Began, lateness, now)
+		}
+		return
+	}
 	isHeavy := func(other *spender) bool {
 		return a.lightBeside(other, now) || other == a && u.lightBeside(a.heaviest, now)
 	}
@@ -112,15 +143,31 @@ func (g *Governor) Observe(o Observation) {
 	} else if o.Began.Before(g.cutAt) {
 		return
 	}
-	excused := g.heaviest.excused[k]
-	target := lateFactor*cmp.Or(g.idle[k], k.presumedIdle()) + lateMargin + time.Duration(excused.get(now))
-	if g.evaluate(o.Took > target, now) && !g.cut(isHeavy, min(o.Took-target/2, pauseMax), now) {
-		g.heaviest.excused[k] = fading{excused.value + float64(min(o.Took*3/2-target, target)), now, excuseHalves}
+	excuse := g.probe.excuseFor(lateness, now)
+	if !g.evaluate(lateness/excuse, now) {
+		return
+	}
+	var heavy []*spender
+	for _, other := range g.accounts {
+		if isHeavy(other) {
+			heavy = append(heavy, other)
+		}
+	}
+	fastest := slices.MaxFunc(heavy, func(a, b *spender) int { return cmp.Compare(a.rate(now), b.rate(now)) })
+	g.cutAt = now
+	if fastest.rate(now)*cutLeast <= fastest.floor(now) && g.probe.isDue(lateness/excuse) {
+		g.beginProbe(heavy, fastest, lateness, now)
+	} else {
+		g.cut(heavy, fastest, min(max(excuse/lateness, cutMost), cutLeast), min(o.Took-target/2, pauseMax), now)
 	}
 }
 
 // evaluate counts a light client's request, and reports whether it shows that the heavy ones must slow down.
-func (s *steering) evaluate(isLate bool, now time.Time) bool {
+func (s *steering) evaluate(lateness float64, now time.Time) bool {
+	isLate := lateness >= veryLate || lateness > 1 && s.onTime < chanceRun
+	if s.onTime++; lateness > 1 {
+		s.onTime = 0
+	}
 	s.observed++
 	if isLate {
 		s.late++
@@ -136,34 +183,30 @@ func (s *steering) evaluate(isLate bool, now time.Time) bool {
 	return tooMany
 }
 
-// cut limits the heavy accounts to less than the fastest of them does. It reports false if that waits at its floor.
-func (g *Governor) cut(isHeavy func(*spender) bool, pause time.Duration, now time.Time) (helps bool) {
-	var fastest *spender
-	var rate float64
-	for _, a := range g.accounts {
-		if isHeavy(a) && a.rate(now) >= rate {
-			fastest, rate = a, a.rate(now)
-		}
-	}
-	heldBack := now.Sub(fastest.waitedAt) < flowHalves
-	if !heldBack && fastest.peak.get(now) > 2*rate { // then the peak was that of cheaper requests
-		fastest.peak.value /= 2
-	}
-	floor := max(fastest.peak.get(now)/floorDivisor, limitMin)
-	limit := max(cutTo*rate, floor)
-	if limit == floor {
+// cut limits the heavy accounts to a part of what the fastest of them does, but not below its floor.
+func (g *Governor) cut(heavy []*spender, fastest *spender, part float64, pause time.Duration, now time.Time) {
+	wanted := part * fastest.rate(now)
+	limit := max(wanted, fastest.floor(now))
+	if limit > wanted {
 		pause = 0
 	}
-	for _, a := range g.accounts {
-		if isHeavy(a) && a.rate(now) >= cutTo*rate {
-			g.refill(a, now)
-			a.limit.set(limit, now)
-			a.balance = min(a.balance, -limit*pause.Seconds())
+	for _, a := range heavy {
+		// One that is still on its way up to the floor has not shown its peak yet.
+		if rate := a.rate(now); rate >= wanted && (a.limit.value > 0 || rate >= a.floor(now)) {
+			g.hold(a, limit, pause, now)
 		}
 	}
-	g.cutAt = now
-	return limit > floor || !heldBack
 }
+
+// hold sets an account's limit, and stops it for a while.
+func (g *Governor) hold(a *spender, limit float64, pause time.Duration, now time.Time) {
+	g.refill(a, now)
+	a.limit.set(limit, now)
+	rate, _ := g.refill(a, now)
+	a.balance = min(a.balance, -rate*pause.Seconds())
+}
+
+func (a *spender) floor(now time.Time) float64 { return max(a.peak.get(now)/floorDivisor, limitMin) }
 
 // rate returns what an account does now. A short stall of the disks or of its client does not lower it.
 func (a *spender) rate(now time.Time) float64 {

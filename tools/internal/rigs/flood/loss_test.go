@@ -16,7 +16,7 @@ const shareMin = 1.0 / 3
 // forgotten is how long a gateway needs to forget the quiet account.
 const forgotten = 11 * time.Second
 
-// measureLosses adds rows for what fairness costs ordinary busy clients. Each figure takes half the campaign's duration.
+// measureLosses adds rows for what fairness costs ordinary busy clients. Each figure takes the campaign's duration.
 func (s server) measureLosses(t *testing.T, table io.Writer) {
 	var loads []order
 	add := func(name string, clients int) {
@@ -25,7 +25,7 @@ func (s server) measureLosses(t *testing.T, table io.Writer) {
 	add("small GETs", 64)
 	add("small PUTs", 256)
 	add("PUTs of 8 MiB", 10)
-	sleep := func() { time.Sleep(*duration / 2) }
+	sleep := func() { time.Sleep(*duration) }
 	time.Sleep(forgotten)
 	var alone []float64
 	for _, load := range loads {
@@ -37,7 +37,7 @@ func (s server) measureLosses(t *testing.T, table io.Writer) {
 		half.Clients, otherHalf.Clients, otherHalf.Account = load.Clients/2, load.Clients/2, quiet
 		equals := rateOf(t, sleep, half, otherHalf) / alone[i]
 		beside := rateOf(t, func() {
-			end := time.Now().Add(*duration / 2)
+			end := time.Now().Add(*duration)
 			s.beQuiet(t.Context(), func() bool { return time.Now().After(end) })
 		}, load) / alone[i]
 		name := fmt.Sprint(load.Clients, " ", kinds()[load.Kind].name)

@@ -1,0 +1,90 @@
+package governor
+
+import "time"
+
+// Requests can be late for a cause that no pacing removes, such as slow disks. So before heavy accounts are slowed
+// below their floor, a probe stops them. Lateness that remains is excused, and lateness that goes is theirs.
+//
+// Lateness is a request's latency divided by the most that is on time.
+
+const (
+	// The requests of a probe count once what was in progress has had probeDrain to end.
+	probeLasts, probeDrain = 600 * time.Millisecond, 300 * time.Millisecond
+	// Late requests at the floor add up to a suspicion, and each request lessens it. So one stall begins no probe.
+	suspicionMax, perVeryLate, perLate, perRequest = 300, 120, 15, 1
+
+	// excuseFactor allows for requests that are later than the few of a probe.
+	excuseFactor = 1.5
+	excuseHalves = time.Minute
+	// excuseEndsAfter requests in a row that did not need it show that the other cause has gone.
+	excuseEndsAfter = 32
+)
+
+type probe struct {
+	began   time.Time
+	suspect *spender // nil between probes
+	rate    float64  // the suspect's
+	// before and during are the lateness that began the probe, and the worst in it.
+	before, during float64
+
+	suspicion int
+	excuse    fading // a lateness
+	onTime    int    // requests in a row
+}
+
+// isRunning forgets a probe after which no light client has come.
+func (p *probe) isRunning(now time.Time) bool {
+	return p.suspect != nil && now.Sub(p.began) < sharedFor
+}
+
+// isDue counts a late request at the floor.
+func (p *probe) isDue(lateness float64) bool {
+	if lateness >= veryLate {
+		p.suspicion += perVeryLate
+	} else {
+		p.suspicion += perLate
+	}
+	return p.suspicion >= suspicionMax
+}
+
+// excuseFor counts a request, and returns the lateness that the heavy accounts are not blamed for.
+func (p *probe) excuseFor(lateness float64, now time.Time) float64 {
+	p.suspicion = max(p.suspicion-perRequest, 0)
+	if p.onTime++; lateness > 1 {
+		p.onTime = 0
+	} else if p.onTime >= excuseEndsAfter {
+		p.excuse.value = 0
+	}
+	return max(p.excuse.get(now), 1)
+}
+
+func (g *Governor) beginProbe(heavy []*spender, suspect *spender, lateness float64, now time.Time) {
+	g.probe = probe{began: now, suspect: suspect, rate: suspect.rate(now), before: lateness, excuse: g.probe.excuse}
+	for _, a := range heavy {
+		g.hold(a, max(a.rate(now), a.floor(now)), probeLasts, now)
+	}
+}
+
+// followProbe counts a request, and ends the probe if its time is over.
+func (g *Governor) followProbe(began time.Time, lateness float64, now time.Time) {
+	p := &g.probe
+	if since := began.Sub(p.began); since >= probeDrain && since < probeLasts {
+		p.during = max(p.during, lateness)
+	}
+	if now.Sub(p.began) < probeLasts {
+		return
+	}
+	if p.during == 0 { // the light clients send too little to tell, and so lose little
+		p.during = p.before
+	}
+	p.excuse = fading{at: now, halves: excuseHalves}
+	if p.during > 1 {
+		p.excuse.value = excuseFactor * p.during
+	}
+	if p.before >= veryLate*max(p.excuse.value, 1) {
+		limit := max(cutMost*p.rate, limitMin)
+		p.suspect.peak.set(floorDivisor*limit, now)
+		g.hold(p.suspect, limit, 0, now)
+	}
+	p.suspect = nil
+}
