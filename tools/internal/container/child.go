@@ -70,6 +70,12 @@ func RunChild(ctx context.Context, args, environ []string, dir string) error {
 			return errCannotEnd
 		case len(left) > 0:
 			fmt.Fprintln(os.Stderr, "The services start again in this container, because it cannot end while a drive hangs.")
+			select { // each dead child keeps its memory, so a start that keeps failing is repeated ever more rarely
+			case <-time.After(endWait<<(2*(len(left)-1)) - endWait):
+			case <-left[0].ended:
+			case <-ctx.Done():
+				return errCannotEnd
+			}
 		case stopped || c.cmd.ProcessState.ExitCode() != restartCode:
 			return c.result(stopped)
 		}

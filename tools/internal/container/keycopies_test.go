@@ -115,3 +115,17 @@ func TestAStartLeavesTheCopyOnAHangingDriveAlone(t *testing.T) {
 		}
 	})
 }
+
+func TestACopyOnAHangingDriveCountsAsNamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newKeyLine(t, "a")
+		c, paths := withDrives(t, a, a)
+		responds := make(chan struct{})
+		defer close(responds)
+		_, _ = timedpath.Look(filepath.Dir(paths[0]), func(string) (any, error) { <-responds; return nil, nil }) // it times out
+		c.env.files = paths[:1]
+		if !c.keyringIsNamed() {
+			t.Error("the keyring would be sealed with its own key")
+		}
+	})
+}

@@ -78,6 +78,15 @@ func (c *container) isNamed(paths ...string) bool {
 	})
 }
 
+// keyringIsNamed includes the copies on hanging drives, which a variable can have read from the page cache.
+// Those are compared by name.
+func (c *container) keyringIsNamed() bool {
+	return c.isNamed(c.keyringFiles()...) || slices.ContainsFunc(c.env.files, func(named string) bool {
+		target, err := filepath.EvalSymlinks(named)
+		return slices.Contains(c.keyringCopyPaths(), filepath.Clean(named)) || err == nil && slices.Contains(c.keyringCopyPaths(), target)
+	})
+}
+
 // sealVolume takes the keyring first: while that opens, the private keys can be replaced.
 func (c *container) sealVolume(ctx context.Context) error {
 	path := c.ConfigPath(setup.KeyringFile)
