@@ -68,10 +68,13 @@ func (c *call) spendToBegin(cost int64) error {
 	if c.bulk != nil {
 		return c.spend(c.ctx, cost)
 	}
-	err := c.spendOrGiveUp(c.ctx, cost)
+	return c.busyAsSlowDown(c.spendOrGiveUp(c.ctx, cost))
+}
+
+func (c *call) busyAsSlowDown(err error) error {
 	if errors.Is(err, fairshare.ErrBusy) {
 		c.s.memory.Reject()
-		return slowDown(time.Second, "Your share of this gateway's time is used up, because other clients need it too. Send fewer requests at once.")
+		return slowDown(time.Second, "Your share of this gateway's time is used up. Send fewer requests at once.")
 	}
 	return err
 }
@@ -108,7 +111,7 @@ const (
 
 // newSettingBudget has room for a second client. Only the memory for requests bounds its queue.
 func newSettingBudget() *fairshare.Budget {
-	return fairshare.New(2*settingShare, math.MaxInt32, math.MaxInt64)
+	return fairshare.New(2*settingShare, math.MaxInt32, patience)
 }
 
 // awaitSettingTurn is for a document that has arrived, so that no slow client holds a turn.
@@ -116,7 +119,7 @@ func (c *call) awaitSettingTurn(doc []byte) (err error) {
 	if len(doc) > largeSettingBytes && c.route != nil && c.route.on == onBucket && c.route.method == http.MethodPut {
 		c.costs.turn, err = c.s.settings.Take(c.ctx, c.owner(), settingShare)
 	}
-	return err
+	return c.busyAsSlowDown(err)
 }
 
 func (c *call) spendOnBytes(n int) error {
@@ -182,7 +185,8 @@ func (s *Server) withChargedHandshakes(settings *tls.Config) *tls.Config {
 		address, _, _ := net.SplitHostPort(hello.Conn.RemoteAddr().String()) // by the PROXY protocol, if any
 		payer := fairshare.Client{Account: connecting, User: address}
 		conn.handshakePayer.Store(&payer)
-		if _, err := s.governor.Spend(hello.Context(), payer, handshakeCost); err != nil || settings.GetConfigForClient == nil {
+		_, _ = s.governor.Spend(hello.Context(), payer, handshakeCost) // it goes on after its wait, because TLS has no SlowDown
+		if err := hello.Context().Err(); err != nil || settings.GetConfigForClient == nil {
 			return nil, err
 		}
 		return settings.GetConfigForClient(hello)

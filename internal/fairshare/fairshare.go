@@ -152,6 +152,9 @@ func (b *Budget) grant() {
 		}
 		h := next.queue[0]
 		b.dequeue(h)
+		if i := slices.Index(b.waiting, next); i >= 0 { // equals take turns
+			b.waiting = append(slices.Delete(b.waiting, i, i+1), next)
+		}
 		b.charge(next, h.amount, 0)
 		close(h.granted)
 	}

@@ -145,3 +145,23 @@ func BenchmarkTakeAndRelease(b *testing.B) {
 		h.Release()
 	}
 }
+
+func TestEqualsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := New(200, 100, time.Hour) // an account has one share of 100 at a time
+		served := make(chan string, 5)
+		for _, user := range []string{"busy", "busy", "busy", "busy", "other"} {
+			go func() {
+				h, _ := b.Take(t.Context(), Client{"a", user}, 100)
+				served <- user
+				time.Sleep(time.Second)
+				h.Release()
+			}()
+			synctest.Wait()
+		}
+		time.Sleep(time.Minute)
+		if first, second, third := <-served, <-served, <-served; third != "other" {
+			t.Errorf("served %s, %s and %s", first, second, third)
+		}
+	})
+}

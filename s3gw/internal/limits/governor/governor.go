@@ -63,6 +63,8 @@ type share struct {
 	flow, peak fading  // rates
 	limit      growing // a rate, or 0
 	balance    float64
+	// stoppedUntil holds back all but its light users.
+	stoppedUntil time.Time
 	// express is what light users may still spend ahead of the queue. They get at most half of the rate,
 	// because every new user and address looks light.
 	express    float64
@@ -141,7 +143,7 @@ func (g *Governor) passes(c fairshare.Client, a, u *spender, cost float64, now t
 	}
 	g.refill(a, now)
 	switch {
-	case len(a.waiting) == 0 && a.balance >= 0:
+	case len(a.waiting) == 0 && a.maySpend(now):
 	case u.lightBeside(a.heaviest, now) && a.express >= 0:
 		a.express -= cost
 	default:
@@ -240,6 +242,8 @@ func (s *spender) lightBeside(other *spender, now time.Time) bool {
 	return other != nil && heavyFactor*s.used.get(now) < other.used.get(now)
 }
 
+func (a *spender) maySpend(now time.Time) bool { return a.balance >= 0 && !now.Before(a.stoppedUntil) }
+
 func (a *spender) use(u *spender, cost float64, now time.Time) {
 	a.used.count(cost, now)
 	u.used.count(cost, now)
@@ -269,7 +273,7 @@ func (g *Governor) refill(a *spender, now time.Time) (rate float64, limited bool
 // grant serves an account's users in turn while its balance lasts, and runs again when that should have recovered.
 func (g *Governor) grant(a *spender, now time.Time) {
 	rate, _ := g.refill(a, now)
-	for len(a.waiting) > 0 && a.balance >= 0 {
+	for len(a.waiting) > 0 && a.maySpend(now) {
 		u := a.waiting[0]
 		e := u.queue[0]
 		a.waiting, u.queue = a.waiting[1:], u.queue[1:]
@@ -282,7 +286,7 @@ func (g *Governor) grant(a *spender, now time.Time) {
 	if len(a.waiting) == 0 || a.timer != nil {
 		return
 	}
-	due := time.Duration(-a.balance / rate * float64(time.Second))
+	due := max(time.Duration(-a.balance/rate*float64(time.Second)), a.stoppedUntil.Sub(now))
 	a.timer = time.AfterFunc(min(max(due, time.Millisecond), freeBurst), func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()

@@ -220,6 +220,19 @@ func TestHarmAtTheFloorIsNotExcused(t *testing.T) {
 	})
 }
 
+func TestARareClientIsNoEvidence(t *testing.T) {
+	simulate(t, func(_ *testing.T, w *world) {
+		w.delay = func() time.Duration { return 80 * time.Millisecond }
+		w.send(noisy, 500, 0, 0)
+		w.send(quiet, 1, time.Second, time.Second)
+	}, func(t *testing.T, w *world) {
+		if w.probe.excuse.value != 0 {
+			t.Errorf("a lateness of %.1f is excused", w.probe.excuse.value)
+		}
+		w.wantShare(t, 0.25, noisy)
+	})
+}
+
 func TestALateRequestAtTheStartCostsLittle(t *testing.T) {
 	simulate(t, func(_ *testing.T, w *world) {
 		w.send(quiet, 1, 0, 10*time.Millisecond)

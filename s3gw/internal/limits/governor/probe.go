@@ -74,8 +74,10 @@ func (g *Governor) followProbe(began time.Time, lateness float64, now time.Time)
 	if now.Sub(p.began) < probeLasts {
 		return
 	}
-	if p.during == 0 { // the light clients send too little to tell, and so lose little
-		p.during = p.before
+	suspect := p.suspect
+	p.suspect = nil
+	if p.during == 0 { // the light clients send too little to tell
+		return
 	}
 	p.excuse = fading{at: now, halves: excuseHalves}
 	if p.during > 1 {
@@ -83,8 +85,7 @@ func (g *Governor) followProbe(began time.Time, lateness float64, now time.Time)
 	}
 	if p.before >= veryLate*max(p.excuse.value, 1) {
 		limit := max(cutMost*p.rate, limitMin)
-		p.suspect.peak.set(floorDivisor*limit, now)
-		g.hold(p.suspect, limit, 0, now)
+		suspect.peak.set(floorDivisor*limit, now)
+		g.hold(suspect, limit, 0, now)
 	}
-	p.suspect = nil
 }

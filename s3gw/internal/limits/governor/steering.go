@@ -202,8 +202,7 @@ func (g *Governor) cut(heavy []*spender, fastest *spender, part float64, pause t
 func (g *Governor) hold(a *spender, limit float64, pause time.Duration, now time.Time) {
 	g.refill(a, now)
 	a.limit.set(limit, now)
-	rate, _ := g.refill(a, now)
-	a.balance = min(a.balance, -rate*pause.Seconds())
+	a.balance, a.stoppedUntil = min(a.balance, 0), now.Add(pause)
 }
 
 func (a *spender) floor(now time.Time) float64 { return max(a.peak.get(now)/floorDivisor, limitMin) }
