@@ -60,7 +60,7 @@ func (c *container) checkVolume() (warnings []string, err error) {
 		key = c.suppliedKey(kmsVariable)
 	}
 	stored, _ := os.ReadFile(path) // the check of gateway.toml reports that
-	if key != nil && !secrets.IsSealed(stored) && !c.keyringIsNamed() {
+	if key != nil && !secrets.IsSealed(stored) && !c.keyringMayBeNamed() {
 		warnings = append(warnings, fmt.Sprintf("the next start seals the keyring with %s, and the container then needs that key at every start: keep a copy of it", key.From))
 	}
 	if err := c.env.compareParity(c.Record.Plan.Large, c.Record.Plan.Small); err != nil {

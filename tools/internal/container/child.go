@@ -31,6 +31,8 @@ const (
 	restartCode = 75
 	// endWait is how long a dead child may take to end before it counts as waiting for a drive.
 	endWait = 5 * time.Second
+	// Each dead child keeps its memory, so the pause between short runs grows up to pauseMax.
+	pauseMax = 5 * time.Minute
 )
 
 var errCannotEnd = errors.New("the services have stopped, but the container cannot end until a hanging drive responds or is pulled. " +
@@ -58,7 +60,9 @@ func RunChild(ctx context.Context, args, environ []string, dir string) error {
 	signal.Notify(signals, syscall.SIGHUP, syscall.SIGQUIT) // they reload the gateway's files, and print all stacks
 	defer signal.Stop(signals)
 	var left []*child // dead, but still in the kernel
+	var pause time.Duration
 	for {
+		began := time.Now()
 		c, err := startChild(args, environ, dir)
 		if err != nil {
 			return fmt.Errorf("start the services: %w", err)
@@ -69,9 +73,14 @@ func RunChild(ctx context.Context, args, environ []string, dir string) error {
 		case len(left) > 0 && stopped:
 			return errCannotEnd
 		case len(left) > 0:
-			fmt.Fprintln(os.Stderr, "The services start again in this container, because it cannot end while a drive hangs.")
-			select { // each dead child keeps its memory, so a start that keeps failing is repeated ever more rarely
-			case <-time.After(endWait<<(2*(len(left)-1)) - endWait):
+			if time.Since(began) > pauseMax {
+				pause = 0
+			}
+			fmt.Fprintf(os.Stderr, "The services start again in this container in %v, because it cannot end while a drive hangs.\n", pause)
+			wait := time.After(pause)
+			pause = min(2*pause+endWait, pauseMax)
+			select {
+			case <-wait:
 			case <-left[0].ended:
 			case <-ctx.Done():
 				return errCannotEnd

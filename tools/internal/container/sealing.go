@@ -78,13 +78,12 @@ func (c *container) isNamed(paths ...string) bool {
 	})
 }
 
-// keyringIsNamed includes the copies on hanging drives, which a variable can have read from the page cache.
-// Those are compared by name.
-func (c *container) keyringIsNamed() bool {
-	return c.isNamed(c.keyringFiles()...) || slices.ContainsFunc(c.env.files, func(named string) bool {
-		target, err := filepath.EvalSymlinks(named)
-		return slices.Contains(c.keyringCopyPaths(), filepath.Clean(named)) || err == nil && slices.Contains(c.keyringCopyPaths(), target)
-	})
+// keyringMayBeNamed cannot compare a copy on a hanging drive, which a variable can have read from the page cache.
+// So the first sealing with the key of a keyring file waits for a start at which all drives respond.
+func (c *container) keyringMayBeNamed() bool {
+	stored, _ := os.ReadFile(c.ConfigPath(setup.KeyringFile)) // a missing one is not sealed
+	return c.isNamed(c.keyringFiles()...) ||
+		c.env.keyring != nil && !c.env.keyring.derived && !secrets.IsSealed(stored) && len(c.respondingCopies()) < len(c.keyringCopyPaths())
 }
 
 // sealVolume takes the keyring first: while that opens, the private keys can be replaced.

@@ -83,7 +83,7 @@ func recoverySecret(key secrets.Key) string { return hex.EncodeToString(key.Deri
 
 // holdSecrets gives the services and the commands what the environment has.
 func (c *container) holdSecrets() error {
-	if c.keyringIsNamed() { // sealed with its own key, nothing could open it
+	if c.keyringMayBeNamed() { // sealed with its own key, nothing could open it
 		c.env.supplied.Current = nil
 	}
 	c.env.supplied.Dir = c.ConfigDir
