@@ -60,9 +60,10 @@ type share struct {
 	waiting  []*spender // users, in the order of their turns
 	timer    *time.Timer
 
-	flow, peak fading  // rates
-	limit      growing // a rate, or 0
-	balance    float64
+	flow    fading  // a rate
+	peak    float64 // the highest flow, unless a probe has lowered it
+	limit   growing // a rate, or 0
+	balance float64
 	// stoppedUntil holds back all but its light users.
 	stoppedUntil time.Time
 	// express is what light users may still spend ahead of the queue. They get at most half of the rate,
@@ -89,8 +90,6 @@ func (f *fading) get(now time.Time) float64 {
 	}
 	return f.value
 }
-
-func (f *fading) set(value float64, now time.Time) { f.value, f.at = value, now }
 
 // count adds to a fading rate.
 func (f *fading) count(cost float64, now time.Time) {
@@ -199,7 +198,7 @@ func (g *Governor) find(c fairshare.Client, now time.Time) (a, u *spender) {
 	a = g.accounts[c.Account]
 	if a == nil {
 		a = &spender{used: fading{halves: useHalves}, share: &share{users: map[string]*spender{},
-			flow: fading{halves: flowHalves}, peak: fading{2 * g.start, now, peakHalves}}}
+			flow: fading{halves: flowHalves}, peak: 2 * g.start}}
 		g.accounts[c.Account] = a
 	}
 	u = a.users[c.User]
@@ -254,7 +253,7 @@ func (a *spender) charge(u *spender, cost float64, now time.Time) {
 	a.flow.count(cost, now)
 	a.use(u, cost, now)
 	u.lastSeen = now
-	a.peak.set(max(a.peak.get(now), a.flow.value), now)
+	a.peak = max(a.peak, a.flow.value)
 }
 
 // refill credits the account with the time that has passed, and returns its rate.

@@ -229,7 +229,10 @@ func TestARareClientIsNoEvidence(t *testing.T) {
 		if w.probe.excuse.value != 0 {
 			t.Errorf("a lateness of %.1f is excused", w.probe.excuse.value)
 		}
-		w.wantShare(t, 0.25, noisy)
+		if floor := w.accounts[noisy.Account].floor(); floor < 0.9*capacity/floorDivisor {
+			t.Errorf("the floor has sunk to %.0f", floor)
+		}
+		w.wantShare(t, 0.3, noisy)
 	})
 }
 

@@ -61,7 +61,7 @@ func (p *probe) excuseFor(lateness float64, now time.Time) float64 {
 func (g *Governor) beginProbe(heavy []*spender, suspect *spender, lateness float64, now time.Time) {
 	g.probe = probe{began: now, suspect: suspect, rate: suspect.rate(now), before: lateness, excuse: g.probe.excuse}
 	for _, a := range heavy {
-		g.hold(a, max(a.rate(now), a.floor(now)), probeLasts, now)
+		g.hold(a, max(a.rate(now), a.floor()), probeLasts, now)
 	}
 }
 
@@ -85,7 +85,7 @@ func (g *Governor) followProbe(began time.Time, lateness float64, now time.Time)
 	}
 	if p.before >= veryLate*max(p.excuse.value, 1) {
 		limit := max(cutMost*p.rate, limitMin)
-		suspect.peak.set(floorDivisor*limit, now)
+		suspect.peak = floorDivisor * limit
 		g.hold(suspect, limit, 0, now)
 	}
 }

@@ -33,7 +33,6 @@ const (
 
 	// An account's floor is its peak rate divided by floorDivisor.
 	floorDivisor = 2.5
-	peakHalves   = time.Minute
 	limitMin     = 2 * ashlar.MiB
 
 	// sharedFor is how long the others are paced after a client's last observed request.
@@ -155,7 +154,7 @@ func (g *Governor) Observe(o Observation) {
 	}
 	fastest := slices.MaxFunc(heavy, func(a, b *spender) int { return cmp.Compare(a.rate(now), b.rate(now)) })
 	g.cutAt = now
-	if fastest.rate(now)*cutLeast <= fastest.floor(now) && g.probe.isDue(lateness/excuse) {
+	if fastest.rate(now)*cutLeast <= fastest.floor() && g.probe.isDue(lateness/excuse) {
 		g.beginProbe(heavy, fastest, lateness, now)
 	} else {
 		g.cut(heavy, fastest, min(max(excuse/lateness, cutMost), cutLeast), min(o.Took-target/2, pauseMax), now)
@@ -186,13 +185,13 @@ func (s *steering) evaluate(lateness float64, now time.Time) bool {
 // cut limits the heavy accounts to a part of what the fastest of them does, but not below its floor.
 func (g *Governor) cut(heavy []*spender, fastest *spender, part float64, pause time.Duration, now time.Time) {
 	wanted := part * fastest.rate(now)
-	limit := max(wanted, fastest.floor(now))
+	limit := max(wanted, fastest.floor())
 	if limit > wanted {
 		pause = 0
 	}
 	for _, a := range heavy {
 		// One that is still on its way up to the floor has not shown its peak yet.
-		if rate := a.rate(now); rate >= wanted && (a.limit.value > 0 || rate >= a.floor(now)) {
+		if rate := a.rate(now); rate >= wanted && (a.limit.value > 0 || rate >= a.floor()) {
 			g.hold(a, limit, pause, now)
 		}
 	}
@@ -205,7 +204,7 @@ func (g *Governor) hold(a *spender, limit float64, pause time.Duration, now time
 	a.balance, a.stoppedUntil = min(a.balance, 0), now.Add(pause)
 }
 
-func (a *spender) floor(now time.Time) float64 { return max(a.peak.get(now)/floorDivisor, limitMin) }
+func (a *spender) floor() float64 { return max(a.peak/floorDivisor, limitMin) }
 
 // rate returns what an account does now. A short stall of the disks or of its client does not lower it.
 func (a *spender) rate(now time.Time) float64 {
