@@ -50,9 +50,8 @@ type watchedCalls struct {
 
 func (c watchedCalls) Commit(ctx context.Context, opts meta.Options, shard ashlar.ShardID, txn *meta.Txn) error {
 	m := c.rows
-	onlyRecord := len(txn.Puts) == 1 && txn.Puts[0].Key[0] == row.KindAudit // console.AuditLog.Finish gets the context of Begin
-	if !meta.OptionsOf(ctx).IsZero() || audit.ChangeOf(ctx) != nil && !onlyRecord {
-		m.t.Errorf("the context of a commit has options or an audit record: %+v", txn)
+	if !meta.OptionsOf(ctx).IsZero() {
+		m.t.Errorf("the context of a commit has options: %+v", txn)
 	}
 	if m.full.Load() && !opts.Removal && len(txn.Puts) > 0 {
 		return ashlar.E("test", "", ashlar.Full, nil)

@@ -79,7 +79,6 @@ func (c *call) originate() {
 		o.Principal, o.Actor = string(iam.Anonymous), string(iam.Anonymous)
 	}
 	c.origin = o
-	c.ctx = c.s.contextForBackend(c.ctx, o)
 }
 
 // openTargets opens what is declared. The caller calls end when nobody sends any more.

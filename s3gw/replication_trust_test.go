@@ -320,8 +320,8 @@ func TestLifecycleMarkersStayAtTheSource(t *testing.T) {
 		a.must("PUT", "/bucket/k", "x")
 		a.must("PUT", "/bucket?replication", replicationDoc(replicationRule("", "")))
 		// A gateway of version 2 tells who made the marker in the feed only.
-		ctx := store.WithOrigin(t.Context(), &store.Origin{Operation: store.OperationLifecycle})
-		if _, err := a.backend().DeleteObject(ctx, "bucket", "k", "", "me", store.Conditions{}); err != nil {
+		byRule := store.CallOptions{Origin: &store.Origin{Operation: store.OperationLifecycle}}
+		if _, err := a.backend().With(byRule).DeleteObject(t.Context(), "bucket", "k", "", "me", store.Conditions{}); err != nil {
 			t.Fatal(err)
 		}
 		a.work(a.server.replicator)

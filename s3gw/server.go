@@ -39,8 +39,7 @@
 //	               workers.go (connects the background work)
 //	request path   server.go, call.go, routes.go, body.go, unreadbody.go (of a rejected request), form.go,
 //	               presigned.go, budget.go, costs.go, rates.go, pacing.go, answers.go (other stores' responses),
-//	               jsonlines.go (streamed responses), views.go (the store as one request changes it),
-//	               released.go (the same for a Backend of another module)
+//	               jsonlines.go (streamed responses), views.go (the store as one request changes it)
 //	authorization  authorize.go, access.go, conditions.go, grants.go, disclosure.go (what a denial covers),
 //	               streamguard.go (running streams), auditbucket.go, minioaccess.go (MinIO's rules),
 //	               inquiry.go (the console's questions)

@@ -33,7 +33,7 @@ type backendReader interface {
 
 // backendFor returns the backend for changes in the name of a request. Either argument may be nil.
 func (s *Server) backendFor(change *audit.Change, origin *metadb.Origin) Backend {
-	if s.replicas == nil { // see contextForBackend
+	if s.replicas == nil {
 		return s.backend.(Backend)
 	}
 	return s.replicas.With(store.CallOptions{Audit: change, Origin: origin})
@@ -54,6 +54,6 @@ func (s *Server) putFor(ctx context.Context, origin *metadb.Origin, req *store.P
 	if req.Encryption == nil {
 		req.Encryption = s.newBucketEncryption()
 	}
-	_, err := s.backendFor(nil, origin).PutObject(s.contextForBackend(ctx, origin), req, body)
+	_, err := s.backendFor(nil, origin).PutObject(ctx, req, body)
 	return err
 }

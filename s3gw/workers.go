@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"ashlar/placement/health"
-	"ashlar/s3gw/console"
 	"ashlar/s3gw/internal/audit/auditexport"
 	"ashlar/s3gw/internal/buckets/split"
 	"ashlar/s3gw/internal/events/notifyqueue"
@@ -25,13 +24,17 @@ import (
 // is nil if it cannot.
 type extras struct {
 	feeds    Feeds
-	quotas   console.Quotas
+	quotas   bucketQuotas
 	replicas *store.Store
+}
+
+type bucketQuotas interface {
+	SetQuota(ctx context.Context, name string, q store.Quota) error
 }
 
 func extrasOf(b Backend) (e extras) {
 	e.feeds, _ = b.(Feeds)
-	e.quotas, _ = b.(console.Quotas)
+	e.quotas, _ = b.(bucketQuotas)
 	e.replicas, _ = b.(*store.Store)
 	return e
 }

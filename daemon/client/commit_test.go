@@ -49,8 +49,8 @@ func TestUnknownOutcomeStaysUnknown(t *testing.T) {
 			host := scripted{commit: func(ctx context.Context) error {
 				calls++
 				if calls > 1 {
-					if generation, _ := meta.GenerationOf(ctx); c.first == lost && generation != 5 {
-						t.Errorf("%s: repeated in generation %d", name, generation)
+					if fence := meta.OptionsOf(ctx).Generation; c.first == lost && (fence == nil || *fence != 5) {
+						t.Errorf("%s: the repetition is not bound to generation 5", name)
 					}
 					return c.then
 				}

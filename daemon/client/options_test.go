@@ -17,7 +17,7 @@ import (
 // arrival has the options of a call as they reach a host.
 type arrival struct{ argument, inContext meta.Options }
 
-// optionHost has no released methods: a layer that calls one panics.
+// optionHost takes options only as an argument: a layer that calls a method without them panics.
 type optionHost struct {
 	wire.Shards
 	arrivals arrivals
@@ -71,14 +71,13 @@ func overGRPC(t *testing.T, host wire.Shards) wire.Shards {
 
 func TestOptionsReachTheHostAsAnArgument(t *testing.T) {
 	all := meta.Options{Guard: meta.Guard{Key: []byte("g")}, Removal: true, Journaled: true, Generation: new(uint64(7)), Import: ashlar.ID{1}, Unjournaled: true}
-	released := meta.WithGeneration(meta.WithJournaled(meta.WithRemoval(meta.WithGuard(t.Context(), all.Guard)), true), 7)
-	released = wire.WithUnjournaled(wire.WithImport(released, all.Import))
 
 	host := &optionHost{arrivals: make(arrivals, 5)}
 	relaying := new(Hosts).Relay(1, host)
 	for route, shards := range map[string]wire.Shards{"in process": relaying, "relayed": wire.BindRelay(relaying, 1), "gRPC": overGRPC(t, relaying)} {
 		m := NewMeta(metaMap, func(ashlar.HostID) (wire.Shards, error) { return shards, nil })
-		for ctx, store := range map[context.Context]meta.Store{t.Context(): meta.Bind(m, all), released: m} {
+		ctx, direct := t.Context(), meta.Bind(m, all)
+		for _, store := range []meta.Store{direct, meta.Bind(&struct{ *Meta }{m}, all)} {
 			_, _ = store.Get(ctx, 0, []byte("k"))
 			_, _ = store.Scan(ctx, 0, meta.ScanRequest{Limit: 1})
 			_ = store.Commit(ctx, 0, putOne())
@@ -92,7 +91,7 @@ func TestOptionsReachTheHostAsAnArgument(t *testing.T) {
 				if !reflect.DeepEqual(got.argument, all) {
 					t.Errorf("%s: call %d has %+v", route, i, got.argument)
 				}
-				if ctx != released && !got.inContext.IsZero() {
+				if store == direct && !got.inContext.IsZero() {
 					t.Errorf("%s: the context of call %d has %+v", route, i, got.inContext)
 				}
 			}
@@ -116,14 +115,14 @@ func TestBootsTravelBothWays(t *testing.T) {
 	}
 }
 
-// embedding wraps a Meta as a caller outside this module may.
+// embedding replaces one method of a Meta.
 type embedding struct {
 	*Meta
 	removal bool
 }
 
 func (e *embedding) Commit(ctx context.Context, _ ashlar.ShardID, _ *meta.Txn) error {
-	e.removal = meta.Removal(ctx)
+	e.removal = meta.OptionsOf(ctx).Removal
 	return nil
 }
 

@@ -11,11 +11,17 @@ import (
 // Relay returns the Shards of the host self, which passes on the calls that are meant for
 // another host (wire.BindRelay). A call is passed on once at most.
 func (h *Hosts) Relay(self ashlar.HostID, local wire.Shards) wire.Shards {
-	return &relay{Shards: local, self: self, hosts: h}
+	r := &relay{localShards: localShards{local}, self: self, hosts: h}
+	r.Plain = meta.PlainOf(relayCalls{r})
+	return r
 }
 
+// localShards embeds Shards one level deeper, so that the methods of Plain take precedence.
+type localShards struct{ wire.Shards }
+
 type relay struct {
-	wire.Shards
+	meta.Plain
+	localShards
 	self  ashlar.HostID
 	hosts *Hosts
 }

@@ -34,6 +34,7 @@ const (
 // kind Unavailable. A leader that it cannot reach is called through another host.
 // It holds no connections and starts no goroutines.
 type Meta struct {
+	meta.Plain
 	maps  func() *topology.Map
 	dial  func(ashlar.HostID) (wire.Shards, error)
 	hosts *Hosts // nil: nobody knows which links are down
@@ -59,6 +60,7 @@ func (m *Meta) Calls() (meta.Store, meta.Calls) { return m, calls{m} }
 // shares. It is called for every attempt.
 func NewMeta(maps func() *topology.Map, dial func(ashlar.HostID) (wire.Shards, error)) *Meta {
 	m := &Meta{maps: maps, dial: dial}
+	m.Plain = meta.PlainOf(calls{m})
 	m.mu.leaders = map[ashlar.ShardID]ashlar.HostID{}
 	m.mu.avoided = map[replicaAt]time.Time{}
 	return m

@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"context"
+
 	"ashlar"
 )
 
@@ -123,4 +125,24 @@ type boundStore struct {
 type boundFollowers struct {
 	followers Followers
 	options   Options
+}
+
+func (b *boundStore) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (Row, error) {
+	return callsOf(b.store).Get(ctx, OptionsOf(ctx).With(b.options), shard, key)
+}
+
+func (b *boundStore) Scan(ctx context.Context, shard ashlar.ShardID, req ScanRequest) (ScanPage, error) {
+	return callsOf(b.store).Scan(ctx, OptionsOf(ctx).With(b.options), shard, req)
+}
+
+func (b *boundStore) Commit(ctx context.Context, shard ashlar.ShardID, txn *Txn) error {
+	return callsOf(b.store).Commit(ctx, OptionsOf(ctx).With(b.options), shard, txn)
+}
+
+func (b *boundFollowers) GetAt(ctx context.Context, shard ashlar.ShardID, key []byte, at At) (Row, Seen, error) {
+	return callsOf(b.followers).GetAt(ctx, OptionsOf(ctx).With(b.options), shard, key, at)
+}
+
+func (b *boundFollowers) ScanAt(ctx context.Context, shard ashlar.ShardID, req ScanRequest, at At) (ScanPage, Seen, error) {
+	return callsOf(b.followers).ScanAt(ctx, OptionsOf(ctx).With(b.options), shard, req, at)
 }

@@ -8,16 +8,10 @@ import (
 	"ashlar"
 )
 
-// recordingStore notes the options of each call as an implementation outside this module reads them.
+// recordingStore notes the options of each call as a Store that is not Direct reads them.
 type recordingStore struct{ calls []Options }
 
-func (s *recordingStore) note(ctx context.Context) {
-	o := Options{Guard: GuardOf(ctx), Removal: Removal(ctx), Journaled: Journaled(ctx)}
-	if generation, bound := GenerationOf(ctx); bound {
-		o.Generation = &generation
-	}
-	s.calls = append(s.calls, o)
-}
+func (s *recordingStore) note(ctx context.Context) { s.calls = append(s.calls, OptionsOf(ctx)) }
 
 func (s *recordingStore) Get(ctx context.Context, _ ashlar.ShardID, _ []byte) (Row, error) {
 	s.note(ctx)
@@ -48,20 +42,18 @@ func TestEveryCallOfAViewHasItsOptions(t *testing.T) {
 	first, second := Guard{Key: []byte("first")}, Guard{Key: []byte("second"), Exists: true}
 	all := Options{Guard: first, Removal: true, Journaled: true, Generation: new(uint64(7))}
 	plain := t.Context()
-	released := WithGeneration(WithJournaled(WithRemoval(WithGuard(plain, first)), true), 7)
+	passedOn := all.attach(plain)
 	replacing := Options{Guard: second, Generation: new(uint64(0))}
 	replaced := Options{Guard: second, Removal: true, Journaled: true, Generation: new(uint64(0))}
 	for name, c := range map[string]struct {
 		ctx                  context.Context
 		earlier, later, want Options
 	}{
-		"no options":                    {ctx: plain},
-		"a view":                        {ctx: plain, later: all, want: all},
-		"a context":                     {ctx: released, want: all},
-		"a context that clears some":    {ctx: WithGuard(WithJournaled(released, false), Guard{}), want: Options{Removal: true, Generation: all.Generation}},
-		"a view of a view":              {ctx: plain, earlier: all, later: replacing, want: replaced},
-		"a view under a context":        {ctx: released, later: replacing, want: replaced},
-		"a context cannot clear a view": {ctx: WithJournaled(plain, false), earlier: all, want: all},
+		"no options":             {ctx: plain},
+		"a view":                 {ctx: plain, later: all, want: all},
+		"a context":              {ctx: passedOn, want: all},
+		"a view of a view":       {ctx: plain, earlier: all, later: replacing, want: replaced},
+		"a view under a context": {ctx: passedOn, later: replacing, want: replaced},
 	} {
 		t.Run(name, func(t *testing.T) {
 			store := &recordingStore{}

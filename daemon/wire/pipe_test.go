@@ -246,8 +246,8 @@ func TestPipeReportsFailures(t *testing.T) {
 
 func TestCallsWithHeadersAvoidThePipe(t *testing.T) {
 	h, _, shards := startPiped(t, asHost)
-	for i, ctx := range []context.Context{WithRelay(t.Context(), 2), WithImport(t.Context(), ashlar.ID{1}), WithUnjournaled(t.Context())} {
-		if _, err := shards.Get(ctx, 0, []byte("k")); !ashlar.Is(err, ashlar.NotFound) || int(h.other.Load()) != i+1 {
+	for i, view := range []meta.Store{BindRelay(shards, 2), BindImport(shards, ashlar.ID{1}), meta.Bind(shards, meta.Options{Unjournaled: true})} {
+		if _, err := view.Get(t.Context(), 0, []byte("k")); !ashlar.Is(err, ashlar.NotFound) || int(h.other.Load()) != i+1 {
 			t.Errorf("call %d: %v, and %d calls through gRPC", i, err, h.other.Load())
 		}
 	}

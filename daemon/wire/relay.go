@@ -18,18 +18,20 @@ type relayKey struct{}
 // BindRelay returns a view of one host that asks it to pass each Get, Scan and Commit on to another
 // host, which the caller cannot reach. A host of an older release responds itself.
 func BindRelay(via Shards, to ashlar.HostID) Shards {
-	return &relayedShards{via, to}
+	calls := relayedCalls{meta.CallsOf(via), to}
+	return &relayedShards{meta.PlainOf(calls), unrelayed{via}, calls}
 }
 
-// relayedShards leaves the other calls of Shards as they are: no host passes those on.
+// unrelayed has the other calls of Shards, which no host passes on. At its depth, the methods of Plain take precedence.
+type unrelayed struct{ Shards }
+
 type relayedShards struct {
-	Shards
-	to ashlar.HostID
+	meta.Plain
+	unrelayed
+	calls relayedCalls
 }
 
-func (s *relayedShards) Calls() (meta.Store, meta.Calls) { return s, s.calls() }
-
-func (s *relayedShards) calls() relayedCalls { return relayedCalls{meta.CallsOf(s.Shards), s.to} }
+func (s *relayedShards) Calls() (meta.Store, meta.Calls) { return s, s.calls }
 
 type relayedCalls struct {
 	meta.Calls

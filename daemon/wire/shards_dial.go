@@ -62,10 +62,13 @@ func dialShards(addr string, opts ...grpc.DialOption) (*shardsClient, error) {
 	if err != nil {
 		return nil, ashlar.E("meta: dial", addr, ashlar.Invalid, errors.Join(err, conn.Close()))
 	}
-	return &shardsClient{addr: addr, conn: conn, rpc: shardspb.NewShardsClient(conn), raftConn: raftConn, raft: shardspb.NewShardsClient(raftConn)}, nil
+	c := &shardsClient{addr: addr, conn: conn, rpc: shardspb.NewShardsClient(conn), raftConn: raftConn, raft: shardspb.NewShardsClient(raftConn)}
+	c.Plain = meta.PlainOf(shardsCalls{c})
+	return c, nil
 }
 
 type shardsClient struct {
+	meta.Plain
 	addr string
 	conn *grpc.ClientConn
 	rpc  shardspb.ShardsClient

@@ -103,7 +103,7 @@ func (c *Change) Commit(ctx context.Context, store meta.Store, shard ashlar.Shar
 	switch {
 	case over:
 	case shard == 0 && (puts(txn, decisive) || slices.ContainsFunc(txn.Deletes, decisive)):
-		if r.revokes() || len(txn.Puts) == 0 && !waitsForJournal(ctx, store) {
+		if r.revokes() || len(txn.Puts) == 0 && !meta.OptionsFor(ctx, store).Journaled {
 			store = meta.Bind(store, meta.Options{Removal: true})
 		}
 		with, record := *txn, r.Txn()

@@ -15,21 +15,21 @@ const signInAction = "console:SignIn"
 
 // AuditLog records sign-ins, and the changes that the console does not relay to the gateway.
 type AuditLog interface {
-	Begin(context.Context, audit.Record) (context.Context, *audit.Change)
+	Begin(audit.Record) *audit.Change
 	Finish(ctx context.Context, c *audit.Change, result string)
 }
 
-// audited runs change with the pending record, and with the context that AuditLog.Begin returned. id may be nil.
-func (c *Console) audited(r *http.Request, id *iam.Identity, record audit.Record, change func(context.Context, *audit.Change) error) error {
+// audited runs change with the pending record. id may be nil.
+func (c *Console) audited(r *http.Request, id *iam.Identity, record audit.Record, change func(*audit.Change) error) error {
 	if c.Audit == nil {
-		return change(r.Context(), nil)
+		return change(nil)
 	}
 	record.Actor, record.Source = "anonymous", c.Proxies.Of(r).IP()
 	if id != nil {
 		record.Actor, record.Account = id.ARN, id.Account.ID
 	}
-	ctx, pending := c.Audit.Begin(r.Context(), record)
-	err, result := change(ctx, pending), audit.OK
+	pending := c.Audit.Begin(record)
+	err, result := change(pending), audit.OK
 	if f, ok := errors.AsType[*failure](err); ok {
 		result = s3.InvalidRequest.String()
 		if f.status == http.StatusForbidden {
@@ -38,7 +38,7 @@ func (c *Console) audited(r *http.Request, id *iam.Identity, record audit.Record
 	} else if err != nil {
 		result = s3.Classify(err).Code.String()
 	}
-	c.Audit.Finish(ctx, pending, result)
+	c.Audit.Finish(r.Context(), pending, result)
 	return err
 }
 
@@ -55,7 +55,7 @@ func (c *Console) finishSignIn(r *http.Request, record audit.Record, id *iam.Ide
 	if err != nil {
 		record.Details["Reason"], err = err.Error(), s3.E(s3.AccessDenied, "")
 	}
-	_ = c.audited(r, id, record, func(context.Context, *audit.Change) error { return err })
+	_ = c.audited(r, id, record, func(*audit.Change) error { return err })
 }
 
 // recordKeySignIn leaves out an unknown access key: it may be a secret in the wrong field.
@@ -87,5 +87,5 @@ func (c *Console) recordRejectedSession(r *http.Request, one session, known iam.
 	}
 	reason := cmp.Or(known.Reason, "the access key was deactivated or replaced after the sign-in")
 	record := audit.Record{Action: audit.Authenticate, AccessKey: one.accessKey, Details: map[string]string{"Method": "console", "Reason": reason}}
-	_ = c.audited(r, known.Holder, record, func(context.Context, *audit.Change) error { return s3.E(s3.AccessDenied, "") })
+	_ = c.audited(r, known.Holder, record, func(*audit.Change) error { return s3.E(s3.AccessDenied, "") })
 }

@@ -48,6 +48,13 @@ func (m *auditedRows) Commit(ctx context.Context, shard ashlar.ShardID, txn *met
 	return err
 }
 
+// storeQuotas implements console.Quotas.
+type storeQuotas struct{ *store.Store }
+
+func (s storeQuotas) SetAuditedQuota(ctx context.Context, change *audit.Change, name string, q store.Quota) error {
+	return s.With(store.CallOptions{Audit: change}).SetQuota(ctx, name, q)
+}
+
 // auditObjects is an audit bucket in memory, which is never verified.
 type auditObjects struct {
 	auditlog.Objects
@@ -80,7 +87,7 @@ func newAuditedSite(t *testing.T, rows meta.Store) *site {
 	users := directory.New(rows, accounts, directory.Options{})
 	gateway := s3gw.New(s3gw.Options{Backend: s.store, Credentials: users, Region: region, Maps: cluster.Map, Operator: iam.RootCanonical(), Audit: log})
 	s.Console = console.New(console.Options{Cluster: cluster, Buckets: s.store, Identities: users, Credentials: users, Operator: iam.RootCanonical(), Audit: log,
-		Gateway: &console.Gateway{Handler: gateway.Handler(), Region: region, Writable: true, URL: "https://s3.example.test", Quotas: s.store, Traffic: new(console.Traffic),
+		Gateway: &console.Gateway{Handler: gateway.Handler(), Region: region, Writable: true, URL: "https://s3.example.test", Quotas: storeQuotas{s.store}, Traffic: new(console.Traffic),
 			Authorizer: gateway.Authorizer()}})
 	s.root = s.signIn("ROOT", rootSecret)
 	s.root.post("/files", "name=docs&versioning=on").want(303)

@@ -89,7 +89,7 @@ func newSite(t *testing.T) *site {
 	users := directory.New(rows, accounts, directory.Options{})
 	gateway := s3gw.New(s3gw.Options{Backend: s.store, Credentials: users, Region: region, TrustedProxies: proxies, Domains: []string{"com"}, Operator: accounts.Operator().Canonical})
 	s.Console = console.New(console.Options{Cluster: onlyMap{m: m}, Buckets: s.store, Identities: users, Credentials: users, Operator: accounts.Operator().Canonical, Proxies: proxies,
-		Gateway: &console.Gateway{Handler: gateway.Handler(), Region: region, Writable: true, URL: "https://S3.example.test:443/", Quotas: s.store, Traffic: new(console.Traffic),
+		Gateway: &console.Gateway{Handler: gateway.Handler(), Region: region, Writable: true, URL: "https://S3.example.test:443/", Quotas: storeQuotas{s.store}, Traffic: new(console.Traffic),
 			Authorizer: gateway.Authorizer()}})
 	s.root = s.signIn("ROOT", rootSecret)
 	s.root.post("/files", "name=docs&versioning=on").want(303)

@@ -14,13 +14,8 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// Quotas changes the quotas of buckets, as a *store.Store does.
+// Quotas changes the quota of a bucket, and commits the record of change with it.
 type Quotas interface {
-	SetQuota(ctx context.Context, name string, q store.Quota) error
-}
-
-// auditedQuotas are the gateway's Quotas, which take the audit record as an argument.
-type auditedQuotas interface {
 	SetAuditedQuota(ctx context.Context, change *audit.Change, name string, q store.Quota) error
 }
 
@@ -71,7 +66,7 @@ func (v *visit) setQuota() error {
 	return v.audited(v.r, v.id, audit.Record{Action: setBucketQuota, Bucket: v.query.Get("bucket"), AccessKey: v.signer.AccessKey}, v.changeQuota)
 }
 
-func (v *visit) changeQuota(ctx context.Context, change *audit.Change) error {
+func (v *visit) changeQuota(change *audit.Change) error {
 	b, err := bucketNamed(v.query.Get("bucket"))
 	if err != nil {
 		return err
@@ -97,19 +92,10 @@ func (v *visit) changeQuota(ctx context.Context, change *audit.Change) error {
 	}
 	change.Note("Bytes", strconv.FormatUint(size, 10))
 	change.Note("Objects", strconv.FormatUint(objects, 10))
-	if err := v.storeQuota(ctx, change, b.bucket, store.Quota{Bytes: size, Objects: objects}); err != nil {
+	if err := v.Gateway.Quotas.SetAuditedQuota(v.r.Context(), change, b.bucket, store.Quota{Bytes: size, Objects: objects}); err != nil {
 		return err
 	}
 	v.Log.Info("a quota was set in the console", "bucket", b.bucket, "bytes", size, "objects", objects,
 		"access_key", v.signer.AccessKey, "address", v.Proxies.Of(v.r).IP())
 	return v.finish(v.back, "saved")
-}
-
-// storeQuota commits a quota with its record. Quotas other than the gateway's find the record in begun,
-// the context that AuditLog.Begin returned.
-func (v *visit) storeQuota(begun context.Context, change *audit.Change, bucket string, q store.Quota) error {
-	if quotas, ok := v.Gateway.Quotas.(auditedQuotas); ok {
-		return quotas.SetAuditedQuota(v.r.Context(), change, bucket, q)
-	}
-	return v.Gateway.Quotas.SetQuota(begun, bucket, q)
 }

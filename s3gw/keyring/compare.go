@@ -20,11 +20,8 @@ import (
 const addKeys = "run `ashlar keyring recover`, or add the cluster's keys to keyring-file in their order, and keep a copy of any line that you replace"
 
 // remedy tells an operator what to do about ErrMismatch.
-const (
-	remedyStart = addKeys + "; `ashlar keyring status` shows what needs each key; " +
-		"if a key is lost permanently, run `ashlar keyring forget "
-	remedy = remedyStart + "--accept-lost-key NAME`"
-)
+const remedy = addKeys + "; `ashlar keyring status` shows what needs each key; " +
+	"if a key is lost permanently, run `ashlar keyring forget --accept-lost-key NAME`"
 
 // ErrMismatch is in the errors of a gateway that lacks a key that the cluster uses.
 var ErrMismatch = errors.New("the encryption keys of this gateway are not the cluster's")

@@ -70,7 +70,6 @@ func accessOf(b *catalog.Bucket) Access {
 // SetACL replaces the grants of a version of an object; an empty version is the
 // current one. It returns the version. Errors: those of HeadObject.
 func (s *Store) SetACL(ctx context.Context, bucketName, key, version string, acl []byte) (string, error) {
-	s = s.forContext(ctx)
 	v, err := s.changeVersion(ctx, bucketName, key, version, func(ch *keytxn.Change, m *row.Object) error {
 		m.Acl = acl
 		return ch.Notify(ctx, notify.ACLPut, m)

@@ -20,7 +20,6 @@ func (s *Store) BucketAck(ctx context.Context, name string) (wire.Ack, error) {
 // SetBucketAck changes that. Gateways see it within two seconds. Errors:
 // ErrNoSuchBucket.
 func (s *Store) SetBucketAck(ctx context.Context, name string, a wire.Ack) error {
-	s = s.forContext(ctx)
 	if a == wire.AckQuorum {
 		return s.PutSetting(ctx, name, catalog.SettingAck, nil)
 	}

@@ -28,6 +28,5 @@ func (s *Store) RemoveImported(ctx context.Context, bucketName, key string, id V
 
 // RemoveImportedFrom is RemoveImported that also accepts a version with the mark of this source.
 func (s *Store) RemoveImportedFrom(ctx context.Context, bucketName, key string, id VersionID, source uint64) error {
-	s = s.forContext(ctx)
 	return s.replicas.RemoveImportedFrom(ctx, bucketName, key, id, source)
 }

@@ -94,7 +94,6 @@ const KeyBytesMax = row.KeyBytesMax
 
 // CreateBucketWith is CreateBucket with options. Kinds besides: Invalid.
 func (s *Store) CreateBucketWith(ctx context.Context, owner, name, region string, opt BucketOptions) error {
-	s = s.forContext(ctx)
 	if opt.Slots < 0 || opt.Slots > SlotsMax {
 		return fail("create bucket", name, invalid("%d slots: want 1 to %d", opt.Slots, SlotsMax))
 	}

@@ -13,6 +13,5 @@ func (a *Access) Compresses() bool { return catalog.Compresses(a.settings) }
 // cluster is closed to version 4 and older. Errors: ErrNoSuchBucket; kinds besides: Unavailable, also
 // until every service has been upgraded.
 func (s *Store) SetCompression(ctx context.Context, bucket string, on bool) error {
-	s = s.forContext(ctx)
 	return s.catalog.SetCompression(ctx, bucket, on)
 }

@@ -8,12 +8,10 @@ import "context"
 // described in package row; whoever meets a deletion that stopped half-way
 // carries it on.
 func (s *Store) DeleteBucket(ctx context.Context, name string) error {
-	s = s.forContext(ctx)
 	return fail("delete bucket", name, s.catalog.Delete(ctx, name, false))
 }
 
 // DeleteUnusedBucket is DeleteBucket that also returns ErrBucketNotEmpty for an open upload.
 func (s *Store) DeleteUnusedBucket(ctx context.Context, name string) error {
-	s = s.forContext(ctx)
 	return fail("delete bucket", name, s.catalog.Delete(ctx, name, true))
 }

@@ -16,7 +16,6 @@ func (a *Access) DefaultClass() string { return string(a.Setting(settingClass)) 
 // SetDefaultClass changes that to a class that the cluster has. Gateways see it within two
 // seconds. Errors: ErrNoSuchBucket; kinds besides: Invalid.
 func (s *Store) SetDefaultClass(ctx context.Context, bucket, class string) error {
-	s = s.forContext(ctx)
 	m, err := s.db.Formed()
 	if err != nil {
 		return err

@@ -40,7 +40,6 @@ const (
 // ErrConflict (there is a condition, and the key has changed since the upload began),
 // ErrCustomerKey; kinds besides: Unavailable (it may be repeated), Invalid.
 func (s *Store) CompleteUpload(ctx context.Context, bucketName, key, uploadID string, parts []CompletePart, sum *Checksum, cond Conditions) (o Object, err error) {
-	s = s.forContext(ctx)
 	err = checkList(parts)
 	if err == nil {
 		err = s.catalog.Reading(ctx, bucketName, ErrNoSuchUpload, func(b *catalog.Bucket) error {
@@ -302,7 +301,6 @@ func endUpload(ch *keytxn.Change, up *openUpload, done *row.Done) error {
 // AbortUpload ends an upload and throws its parts away. Errors:
 // ErrNoSuchBucket, ErrNoSuchUpload; kinds besides: Unavailable (done or not).
 func (s *Store) AbortUpload(ctx context.Context, bucketName, key, uploadID string) error {
-	s = s.forContext(ctx)
 	err := storeerr.ErrStale
 	for n := 0; err == storeerr.ErrStale && n < metadb.AttemptsMax; n++ { // its row is gone, or was only written again
 		err = s.abortUpload(ctx, bucketName, key, uploadID, nil)

@@ -34,7 +34,6 @@ import (
 // copied onto itself and has changed; ErrNoSuchKey and ErrPreconditionFailed also for
 // the source; ErrEntityTooLarge if the source is larger than PutBytesMax.
 func (s *Store) CopyObject(ctx context.Context, req *CopyRequest) (Object, error) {
-	s = s.forContext(ctx)
 	o, err := s.copyObject(ctx, req)
 	subject := named(req.Put.Bucket, req.Put.Key) + " from " + named(req.Source.Bucket, req.Source.Key)
 	return o, fail("copy object", subject, err)

@@ -199,7 +199,6 @@ func (o *Object) etagOf(md5 [16]byte) string {
 // SetEncryption sets the encryption of objects that ask for none; nil removes
 // it. Other gateways follow within two seconds. Errors: ErrNoSuchBucket.
 func (s *Store) SetEncryption(ctx context.Context, name string, e *Encryption) error {
-	s = s.forContext(ctx)
 	return fail("set encryption", name, s.catalog.Change(ctx, name, func(_ *catalog.Bucket, rec *row.Bucket) error {
 		rec.DefaultEncryption = defaultEncryption(e)
 		return nil

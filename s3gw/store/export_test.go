@@ -26,7 +26,7 @@ var (
 )
 
 func NewResealJob(m meta.Store, fn Resealer) *reseal.Job {
-	return newResealing(m, CallOptions{}, fn).job
+	return newResealing(m, fn).job
 }
 
 func (s *Store) AfterUpload(ctx context.Context, b *catalog.Bucket, key string, id VersionID) {

@@ -62,7 +62,7 @@ func (l *readLog) Scan(ctx context.Context, shard ashlar.ShardID, req meta.ScanR
 
 func (l *readLog) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
 	l.mu.Lock()
-	if generation, bound := meta.GenerationOf(ctx); bound && generation < l.generation.Load() {
+	if fence := meta.OptionsOf(ctx).Generation; fence != nil && *fence < l.generation.Load() {
 		l.mu.Unlock()
 		return ErrLost // as a host rejects it
 	}

@@ -26,7 +26,7 @@ func (l *laggingReplica) Get(ctx context.Context, shard ashlar.ShardID, key []by
 }
 
 func (l *laggingReplica) GetAt(ctx context.Context, _ ashlar.ShardID, _ []byte, at meta.At) (meta.Row, meta.Seen, error) {
-	if _, fenced := meta.GenerationOf(ctx); !fenced || at.MaxAge == 0 {
+	if meta.OptionsOf(ctx).Generation == nil || at.MaxAge == 0 {
 		panic("the read accepts a state of any generation or age")
 	}
 	return l.old, meta.Seen{}, l.err

@@ -29,7 +29,6 @@ func (s *Store) Lifecycle(ctx context.Context, name string) (*lifecycle.Config, 
 // through, and what was there before is being entered in the background.
 // Errors: ErrNoSuchBucket.
 func (s *Store) SetLifecycle(ctx context.Context, name string, c *lifecycle.Config) error {
-	s = s.forContext(ctx)
 	return fail("set lifecycle", name, s.catalog.Change(ctx, name, func(b *catalog.Bucket, rec *row.Bucket) error {
 		rec.Lifecycle = rowconv.RowLifecycle(c)
 		return s.catalog.MarkLifecycles(ctx, b, rec)
@@ -62,13 +61,13 @@ const SettingAuditLog = catalog.SettingAuditLog
 // the interval, the length of a lease (three intervals, at least 10 s) if a
 // worker died, and the time that what was due before takes.
 func (s *Store) RunLifecycle(ctx context.Context, every time.Duration) {
-	s.expiry.With(requestedOptions(ctx)).Run(ctx, every)
+	s.expiry.Run(ctx, every)
 }
 
 // Expire does everything that is due now, under leases of the given length. It
 // goes on with other shards where one fails.
 func (s *Store) Expire(ctx context.Context, lease time.Duration) error {
-	return s.expiry.With(requestedOptions(ctx)).RunOnce(ctx, lease)
+	return s.expiry.RunOnce(ctx, lease)
 }
 
 // OperationLifecycle is the Origin.Operation of what a lifecycle rule does.

@@ -70,7 +70,6 @@ func (s *Store) lockable(ctx context.Context, name string, l Lock) (*catalog.Buc
 // returns it holds for every later write, whatever gateway it goes through.
 // Errors: ErrNoSuchBucket, ErrBucketState.
 func (s *Store) SetObjectLock(ctx context.Context, name string, d *DefaultLock) error {
-	s = s.forContext(ctx)
 	return fail("set object lock", name, s.catalog.Change(ctx, name, func(b *catalog.Bucket, rec *row.Bucket) error {
 		if !rowconv.VersioningEnabled(rec.Versioning) {
 			return ErrBucketState
@@ -94,7 +93,6 @@ func (s *Store) SetObjectLock(ctx context.Context, name string, d *DefaultLock) 
 // only be extended in its mode; with bypass, one in governance mode can be
 // changed at will. Errors: those of HeadObject, ErrNoObjectLock, ErrLocked.
 func (s *Store) SetRetention(ctx context.Context, bucketName, key, version string, mode LockMode, until time.Time, bypass bool) error {
-	s = s.forContext(ctx)
 	err := s.setLock(ctx, bucketName, key, version, func(ch *keytxn.Change, l *Lock) error {
 		ch.Bypass = bypass
 		was := Lock{Mode: l.Mode, Until: l.Until}
@@ -110,7 +108,6 @@ func (s *Store) SetRetention(ctx context.Context, bucketName, key, version strin
 // SetLegalHold puts a legal hold on a version or takes it off. Errors: those of
 // HeadObject, ErrNoObjectLock.
 func (s *Store) SetLegalHold(ctx context.Context, bucketName, key, version string, on bool) error {
-	s = s.forContext(ctx)
 	err := s.setLock(ctx, bucketName, key, version, func(_ *keytxn.Change, l *Lock) error {
 		l.Hold = HoldOff
 		if on {

@@ -76,26 +76,22 @@ func (s *Store) Partitions(ctx context.Context, name string) (*Partitions, error
 // number, the other gets the next free one. Errors: ErrNoSuchBucket, ErrRelocating; kinds besides:
 // Invalid, Denied.
 func (s *Store) SplitPartition(ctx context.Context, name string, number int) error {
-	s = s.forContext(ctx)
 	return s.splits.SplitByHash(ctx, name, number)
 }
 
 // SplitPartitionByRange is SplitPartition at the key in the middle, so listings do not cost more.
 func (s *Store) SplitPartitionByRange(ctx context.Context, name string, number int) error {
-	s = s.forContext(ctx)
 	return s.splits.SplitByRange(ctx, name, number)
 }
 
 // MovePartition begins to move a partition, unless it is on that shard. Errors: those of SplitPartition.
 func (s *Store) MovePartition(ctx context.Context, name string, number int, to ashlar.ShardID) error {
-	s = s.forContext(ctx)
 	return s.splits.Move(ctx, name, number, to)
 }
 
 // CancelRelocation cancels the splits and moves in a bucket. If the switch of one has begun, it
 // cancels only the others and is Denied. Errors: ErrNoSuchBucket.
 func (s *Store) CancelRelocation(ctx context.Context, name string) error {
-	s = s.forContext(ctx)
 	return s.splits.Cancel(ctx, name)
 }
 
@@ -111,14 +107,13 @@ var ErrRelocated = storeerr.ErrPartitionMoved
 // Relocate completes the splits and moves that have begun in a bucket. Gateways do that by
 // themselves (RunPartitions); any number of calls may run at once.
 func (s *Store) Relocate(ctx context.Context, id ashlar.BucketID) error {
-	s = s.forContext(ctx)
 	return s.splits.Complete(ctx, id)
 }
 
 // RunPartitions completes splits and moves until ctx ends, and begins those that Spread finds due.
 // Of all Stores one does the work. Zero partitionBytes stands for 2 GiB.
 func (s *Store) RunPartitions(ctx context.Context, partitionBytes int64) {
-	s.forContext(ctx).splits.Run(ctx, partitionBytes)
+	s.splits.Run(ctx, partitionBytes)
 }
 
 // StalledRelocation names a split or move that RunPartitions keeps failing to complete or cannot begin, and the
@@ -133,7 +128,6 @@ func (s *Store) StalledRelocation() string {
 // that its calls have found busy for minutes, and merges an empty range of each bucket that has no split running.
 // If a shard cannot be read, it begins the splits among the others, and returns that shard's error.
 func (s *Store) Spread(ctx context.Context, partitionBytes int64) (begun int, err error) {
-	s = s.forContext(ctx)
 	begun, _, err = s.splits.BeginDue(ctx, partitionBytes)
 	return begun, err
 }

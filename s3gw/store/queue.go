@@ -22,13 +22,7 @@ import (
 // object is queued for those who are to be told. Package notifyqueue sends them.
 
 // Origin is the request in which something happens, for those who are told of it.
-type Origin struct {
-	// Principal is who sent it, Source the address that it came from, Request its id
-	// and Host that of the gateway.
-	Principal, Source, Request, Host string
-	// Operation is S3's name of the request and Actor the ARN of its sender, for the feed.
-	Operation, Actor string
-}
+type Origin = metadb.Origin
 
 // Notification returns the notification configuration of a bucket, nil if it has
 // none. Errors: ErrNoSuchBucket.
@@ -56,7 +50,6 @@ func (s *Store) rulesOfEvents(ctx context.Context, name string, id ashlar.Bucket
 // it. With test each target is told so, as S3 does it. Other Stores follow within
 // catalog.CacheFor. Errors: ErrNoSuchBucket.
 func (s *Store) SetNotification(ctx context.Context, name string, c *notify.Config, test bool) error {
-	s = s.forContext(ctx)
 	// A full store must let rules be removed, because a full queue rejects the deletions that make space.
 	if b, err := s.catalog.LookupFresh(ctx, name); err == nil && countRules(c) < countRules(b.Notification) {
 		s = s.With(CallOptions{Removal: true})

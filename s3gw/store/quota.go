@@ -40,7 +40,6 @@ func (s *Store) SetQuota(ctx context.Context, name string, q Quota) error {
 
 // ChangeQuota is SetQuota that keeps a limit which is nil.
 func (s *Store) ChangeQuota(ctx context.Context, name string, bytes, objects *uint64) error {
-	s = s.forContext(ctx)
 	if bytes != nil && *bytes > QuotaMax || objects != nil && *objects > QuotaMax {
 		return fail("set quota", name, invalid("a quota is at most %d", int64(QuotaMax)))
 	}

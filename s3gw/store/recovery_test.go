@@ -37,7 +37,7 @@ type fencedRows struct {
 }
 
 func (f fencedRows) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
-	if generation, bound := meta.GenerationOf(ctx); bound && generation < f.generation {
+	if fence := meta.OptionsOf(ctx).Generation; fence != nil && *fence < f.generation {
 		return ErrLost
 	}
 	return f.Store.Commit(ctx, shard, txn)

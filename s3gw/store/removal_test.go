@@ -22,7 +22,7 @@ func TestOnlyRemovalsProceedWithAFullJournal(t *testing.T) {
 		r.part(t, "k", id, 1, "part", nil)
 		want(t, r.SplitPartition(r.ctx, "b", 0), nil)
 		r.meta.OnCommit(func(ctx context.Context, _ ashlar.ShardID, _ *meta.Txn, next func() error) error {
-			if !meta.Removal(ctx) {
+			if !meta.OptionsOf(ctx).Removal {
 				return ashlar.E("test", "", ashlar.Full, nil)
 			}
 			return next()

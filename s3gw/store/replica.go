@@ -53,7 +53,6 @@ type Replica struct {
 // ErrBucketState (versioning is not enabled), ErrReplicaExists, ErrNoSuchVersion (it was just
 // deleted by DeleteReplica).
 func (s *Store) PutMarkerReplica(ctx context.Context, bucketName, key, owner string, r *Replica) error {
-	s = s.forContext(ctx)
 	return s.replicas.PutMarker(ctx, bucketName, key, owner, r.internal())
 }
 
@@ -62,14 +61,12 @@ func (s *Store) PutMarkerReplica(ctx context.Context, bucketName, key, owner str
 // Errors: ErrNoSuchBucket, ErrNoSuchVersion, ErrNoObjectLock, ErrLocked (a retention in
 // governance mode would be shortened without bypass).
 func (s *Store) MergeReplica(ctx context.Context, bucketName, key string, r *Replica, bypass bool) error {
-	s = s.forContext(ctx)
 	return s.replicas.Merge(ctx, bucketName, key, r.internal(), bypass)
 }
 
 // DeleteReplica deletes a version by its id, if it is there, and rejects a replica of it for
 // an hour at least: one may still be in flight. Errors: ErrNoSuchBucket, ErrLocked.
 func (s *Store) DeleteReplica(ctx context.Context, bucketName, key string, id VersionID, bypass bool) error {
-	s = s.forContext(ctx)
 	return s.replicas.Delete(ctx, bucketName, key, id, bypass)
 }
 

@@ -170,13 +170,13 @@ func (f *Feed) SetDelivery(ctx context.Context, key string, id VersionID, d Deli
 	if !d.Sent.IsZero() {
 		next.SentNs = d.Sent.UnixNano()
 	}
-	return f.s.forContext(ctx).replicas.SetDelivery(ctx, f.b, key, id, next)
+	return f.s.replicas.SetDelivery(ctx, f.b, key, id, next)
 }
 
 // SetByLifecycle flags a delete marker that a lifecycle rule made on a gateway of version 2.
 // That is no change in the feed. Errors: ErrNoSuchVersion.
 func (f *Feed) SetByLifecycle(ctx context.Context, key string, id VersionID) error {
-	return f.s.forContext(ctx).replicas.SetByLifecycle(ctx, f.b, key, id)
+	return f.s.replicas.SetByLifecycle(ctx, f.b, key, id)
 }
 
 // Identity tells a bucket from every other one, in any cluster. A restore or recovery of the

@@ -47,7 +47,7 @@ type Resealed struct{ Changed, Unreadable int64 }
 // If fn changes nothing, it sees every key that exists throughout the call. A change to a
 // version that a client moves at that moment is dropped: a second call finds it.
 func Reseal(ctx context.Context, m meta.Store, shard ashlar.ShardID, fn Resealer) (Resealed, error) {
-	r := newResealing(m, requestedOptions(ctx), fn)
+	r := newResealing(m, fn)
 	err := r.job.Shard(ctx, shard, reseal.Pass{})
 	return r.result(), err
 }
@@ -59,9 +59,9 @@ type resealing struct {
 	unreadable atomic.Int64
 }
 
-func newResealing(m meta.Store, options CallOptions, fn Resealer) *resealing {
+func newResealing(m meta.Store, fn Resealer) *resealing {
 	r := &resealing{fn: fn}
-	r.job = reseal.NewJob(catalog.New(metadb.New(m, nil, nil, nil)).With(options), r.change)
+	r.job = reseal.NewJob(catalog.New(metadb.New(m, nil, nil, nil)), r.change)
 	return r
 }
 
@@ -227,7 +227,7 @@ type ResealPass struct {
 // ResealShards is Reseal for all shards in parallel. Rows that split or move meanwhile may pass
 // those scans, so their partitions are then read again. It stops at the first lasting error.
 func ResealShards(ctx context.Context, m meta.Store, p ResealPass) (Resealed, error) {
-	r := newResealing(m, requestedOptions(ctx), p.Reseal)
+	r := newResealing(m, p.Reseal)
 	err := r.job.Run(ctx, reseal.Pass{Shards: p.Shards, From: p.From, Reached: p.Reached, Finished: p.Finished})
 	return r.result(), err
 }

@@ -58,7 +58,7 @@ func tasksOf(page rewrites.Tasks) Tasks {
 	out := Tasks{Next: page.Next, Versions: page.Versions, Bytes: page.Bytes, CustomerEncrypted: page.CustomerEncrypted}
 	for _, t := range page.List {
 		run := func(ctx context.Context, admit Admit) (Rewritten, error) {
-			done, err := t.Run(ctx, requestedOptions(ctx), rewrites.Admit(admit))
+			done, err := t.Run(ctx, rewrites.Admit(admit))
 			return Rewritten(done), err
 		}
 		out.List = append(out.List, Task{At: t.At, Class: t.Class, Extents: t.Extents, Conversion: Conversion(t.Conversion), run: run})

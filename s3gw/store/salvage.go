@@ -13,13 +13,13 @@ import (
 //
 // It only opens partitions, adds protection and stops lifecycle rules, and may run beside gateways.
 func MendBuckets(ctx context.Context, m meta.Store) (names []string, err error) {
-	return newSalvage(m).With(requestedOptions(ctx)).RepairBuckets(ctx)
+	return newSalvage(m).RepairBuckets(ctx)
 }
 
 // MendCompression lets rewrite plans find the compressed objects of buckets whose records went back to before
 // their compression, and returns the names of those. It may run beside gateways.
 func MendCompression(ctx context.Context, m meta.Store) (names []string, err error) {
-	return newSalvage(m).With(requestedOptions(ctx)).RepairCompression(ctx)
+	return newSalvage(m).RepairCompression(ctx)
 }
 
 // IsVersionEvent reports whether a row is an event that Adopter.Requeue may queue.

@@ -42,7 +42,6 @@ func (s *Store) BucketReads(ctx context.Context, name string) (Reads, error) {
 // SetBucketReads changes what a bucket allows. Gateways see it within two
 // seconds. Errors: ErrNoSuchBucket.
 func (s *Store) SetBucketReads(ctx context.Context, name string, r Reads) error {
-	s = s.forContext(ctx)
 	if r == (Reads{}) {
 		return s.PutSetting(ctx, name, catalog.SettingReads, nil)
 	}

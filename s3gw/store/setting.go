@@ -40,7 +40,6 @@ func (s *Store) PutSetting(ctx context.Context, name, setting string, value []by
 // the configuration is stored. fn may run again. Errors: those of PutSetting, and
 // fn's.
 func (s *Store) ChangeSetting(ctx context.Context, name, setting string, fn func(Access) ([]byte, error)) error {
-	s = s.forContext(ctx)
 	return fail("put setting", name, s.catalog.ChangeSetting(ctx, name, setting, func(b *catalog.Bucket) ([]byte, error) { return fn(accessOf(b)) }))
 }
 
@@ -48,7 +47,6 @@ func (s *Store) ChangeSetting(ctx context.Context, name, setting string, fn func
 // current one. It returns the version. Nothing else of the object changes, not
 // even its time. Errors: those of HeadObject.
 func (s *Store) SetTags(ctx context.Context, bucketName, key, version string, tags map[string]string) (string, error) {
-	s = s.forContext(ctx)
 	name := notify.TagsPut
 	if len(tags) == 0 {
 		name = notify.TagsDeleted

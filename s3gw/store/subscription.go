@@ -28,7 +28,6 @@ type Reader struct {
 // not nil. When it returns, every later write is recorded, whatever gateway it goes through.
 // A reader that was subscribed keeps what it saved.
 func (s *Store) Subscribe(ctx context.Context, name string, r Reader, fn func(Access) ([]byte, error)) error {
-	s = s.forContext(ctx)
 	return s.feeds.ChangeReader(ctx, name, changefeed.Reader(r), func(b *catalog.Bucket) ([]byte, error) { return fn(accessOf(b)) })
 }
 
@@ -74,7 +73,7 @@ func (f *Feed) Subscription(ctx context.Context, reader string, slot int) (*Subs
 // subscription must be read again. Errors: ErrSubscriptionChanged.
 func (u *Subscription) Save(ctx context.Context, done Cursor, state []byte, puts []meta.Put, deletes [][]byte) error {
 	sub := u.internal()
-	sub.Feed.Service = u.Feed.s.forContext(ctx).feeds
+	sub.Feed.Service = u.Feed.s.feeds
 	sub.Version = u.version
 	if err := sub.Save(ctx, changefeed.Cursor(done), state, puts, deletes); err != nil {
 		return err
@@ -109,7 +108,7 @@ type Worker func(ctx context.Context, sub *Subscription) error
 // RunFeeds runs the workers, by name of reader, for the subscriptions of the shards whose
 // lease this Store gets, and trims feeds, until ctx ends.
 func (s *Store) RunFeeds(ctx context.Context, workers map[string]Worker) {
-	s.forContext(ctx).feeds.Run(ctx, func(reader string) changefeed.Worker {
+	s.feeds.Run(ctx, func(reader string) changefeed.Worker {
 		worker := workers[reader]
 		if worker == nil {
 			return nil

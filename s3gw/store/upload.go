@@ -26,7 +26,6 @@ func uploadSubject(bucket, key, id string) string { return named(bucket, key) + 
 // algorithms are composite only, CRC64NVME never is. Errors: ErrNoSuchBucket,
 // ErrNoObjectLock. It sets Started, Aborts and AbortRule.
 func (s *Store) CreateUpload(ctx context.Context, up *Upload) (id string, err error) {
-	s = s.forContext(ctx)
 	for n := range metadb.AttemptsMax {
 		id, err = s.createUpload(ctx, up)
 		// The bucket was made again meanwhile; nothing was written, so start over.
@@ -189,7 +188,6 @@ func (s *Store) PutPart(ctx context.Context, bucketName, key, uploadID string, n
 // PutPartWith is PutPart for an upload that is encrypted with the customer's
 // key. Errors: also ErrCustomerKey.
 func (s *Store) PutPartWith(ctx context.Context, bucketName, key, uploadID string, number int, customerKey []byte, body Body) (Part, error) {
-	s = s.forContext(ctx)
 	var p Part
 	err := s.withUpload(ctx, bucketName, key, uploadID, func(b *catalog.Bucket, up *openUpload) (err error) {
 		p, err = s.putPart(ctx, b, up, number, customerKey, body)

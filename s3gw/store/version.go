@@ -36,7 +36,6 @@ func (e *MarkerError) Unwrap() error {
 // write follows it, whatever gateway it goes through. Errors: ErrNoSuchBucket,
 // ErrBucketState (object lock keeps versioning enabled), ErrReplicated.
 func (s *Store) SetVersioning(ctx context.Context, name string, v Versioning) error {
-	s = s.forContext(ctx)
 	state := row.Bucket_ENABLED
 	if v == VersioningSuspended {
 		state = row.Bucket_SUSPENDED

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"context"
 	"testing"
 
 	"ashlar/daemon/meta/metatest"
@@ -9,10 +8,10 @@ import (
 	"ashlar/s3gw/audit"
 )
 
-func TestChangesOfBucketsCommitTheRecordOfAViewOrContext(t *testing.T) {
+func TestChangesOfBucketsCommitTheRecordOfAView(t *testing.T) {
 	m := &topology.Map{Epoch: 1, Level: topology.Level5, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2), Settings: topology.Settings{BucketShards: 2}}
 	var s *Store
-	var ctx context.Context
+	ctx := t.Context()
 	changes := []func() error{
 		func() error { return s.CreateBucket(ctx, "me", "b", "") },
 		func() error { return s.PutSetting(ctx, "b", "tagging", []byte("tags")) },
@@ -25,26 +24,21 @@ func TestChangesOfBucketsCommitTheRecordOfAViewOrContext(t *testing.T) {
 		},
 		func() error { return s.DeleteBucket(ctx, "b") },
 	}
-	for _, way := range []string{"view", "context", "context without it", "beside a view"} {
+	for _, way := range []string{"view", "beside a view"} {
 		plain := New(metatest.NewModel(), nil, func() *topology.Map { return m }, Options{})
 		t.Cleanup(plain.Close)
 		for i, do := range changes {
-			begun, change := audit.Begin(t.Context(), audit.Record{})
+			change := audit.NewChange(audit.Record{})
 			view := plain.With(CallOptions{Audit: change})
-			s, ctx = plain, t.Context()
-			switch way {
-			case "view":
+			s = plain
+			if way == "view" {
 				s = view
-			case "context":
-				ctx = begun
-			case "context without it":
-				ctx = audit.Without(begun)
 			}
 			if err := do(); err != nil {
 				t.Fatalf("%s, change %d: %v", way, i, err)
 			}
 			unwritten, _ := change.End(audit.OK)
-			committed, wanted := unwritten == nil, way == "view" || way == "context"
+			committed, wanted := unwritten == nil, way == "view"
 			if committed != wanted {
 				t.Errorf("%s, change %d: the record was committed: %t", way, i, committed)
 			}

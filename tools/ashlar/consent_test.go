@@ -86,7 +86,6 @@ func TestAdviceNamesCurrentConsentFlags(t *testing.T) {
 	manual := pages(t)
 	delete(manual, filepath.Join(repository, "CHANGELOG.md")) // it lists the former names
 	printed := messages(t)
-	delete(printed, filepath.Join(repository, "s3gw/keyring/released.go")) // a released constant, which is never printed
 	for _, texts := range []map[string]string{manual, printed} {
 		for path, text := range texts {
 			for _, m := range flag.FindAllStringSubmatch(otherProgram.ReplaceAllString(text, ""), -1) {

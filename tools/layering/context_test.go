@@ -38,71 +38,12 @@ var permittedContextKeys = map[contextKey]string{
 	{"s3gw/peer", "introductionKey"}:                "the client's address, as a proxy reports it",
 	{"s3gw/internal/metadata/metadb", "sessionKey"}: "what the client has seen; without it, reads are linearizable",
 
-	// Released interfaces that have no parameter for an option.
+	// Interfaces that have no parameter for an option.
 	{"daemon/wire", "relayKey"}:    "routes one call of wire.Shards; callers use wire.BindRelay",
 	{"daemon/wire", "knownSumKey"}: "returns a checksum through wire.Pieces; without it the server computes one",
-
-	// For callers outside this module; see releasedAccessors.
-	{"daemon/meta", "optionsKey"}:                  "meta.Options; Ashlar uses meta.Bind and meta.Calls",
-	{"s3gw/audit", "changeKey"}:                    "an audit record; Ashlar uses Store.With and Directory.Audited",
-	{"s3gw/internal/metadata/metadb", "originKey"}: "who caused an event; Ashlar uses Store.With",
+	{"daemon/meta", "optionsKey"}:  "the meta.Options of one call, through a meta.Store that is not meta.Direct; callers use meta.Bind",
 
 	{"s3gw/iam/oidc", "oauth2.HTTPClient"}: "the only way to give x/oauth2 an HTTP client",
-}
-
-// releasedAccessors put into a context, or take from it, what decides durability, fencing or auditing.
-// Only files named released.go may use them. Those hold the wrappers for callers outside this module.
-var releasedAccessors = map[string]string{
-	"daemon/meta": "optionsKey OptionsOf OptionsFor WithOptions WithGuard GuardOf WithRemoval Removal " +
-		"WithJournaled Journaled WithGeneration GenerationOf",
-	"daemon/meta/replica":           "optionsOf",
-	"daemon/wire":                   "WithImport ImportOf WithUnjournaled Unjournaled",
-	"s3gw/audit":                    "changeKey Begin Without ChangeOf Amend Note Identify Commit",
-	"s3gw/internal/metadata/metadb": "originKey WithOrigin OptionsOf",
-	"s3gw/store":                    "WithOrigin",
-}
-
-// accessorsIn returns the releasedAccessors that a file of a package uses.
-func accessorsIn(pkg string, file *ast.File) (used []string) {
-	imported := map[string]string{} // packages, by their name in the file
-	for _, spec := range file.Imports {
-		target := strings.TrimPrefix(strings.Trim(spec.Path.Value, `"`), "ashlar/")
-		imported[importName(spec, path.Base(target))] = target
-	}
-	note := func(owner string, name ast.Expr) {
-		if id, ok := name.(*ast.Ident); ok && slices.Contains(strings.Fields(releasedAccessors[owner]), id.Name) {
-			used = append(used, path.Base(owner)+"."+id.Name)
-		}
-	}
-	for n := range ast.Preorder(file) {
-		switch n := n.(type) {
-		case *ast.SelectorExpr:
-			if qualifier, ok := n.X.(*ast.Ident); ok {
-				note(imported[qualifier.Name], n.Sel)
-			}
-		case *ast.CallExpr:
-			note(pkg, n.Fun)
-		case *ast.CompositeLit:
-			note(pkg, n.Type)
-		}
-	}
-	return used
-}
-
-func TestAccessorsAreFound(t *testing.T) {
-	const text = `package audit
-import m "ashlar/daemon/meta"
-var a = m.WithGuard
-var b = ChangeOf(ctx).Commit(m.Options{Removal: true})
-var c = ctx.Value(changeKey{})`
-	parsed, err := parser.ParseFile(token.NewFileSet(), "x.go", text, parser.SkipObjectResolution)
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := []string{"meta.WithGuard", "audit.ChangeOf", "audit.changeKey"}
-	if got := accessorsIn("s3gw/audit", parsed); !slices.Equal(got, want) {
-		t.Errorf("found %q, want %q", got, want)
-	}
 }
 
 func TestOnlyPermittedValuesTravelInContexts(t *testing.T) {
@@ -126,9 +67,6 @@ func TestOnlyPermittedValuesTravelInContexts(t *testing.T) {
 		parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)
 		if err != nil {
 			return err
-		}
-		if used := accessorsIn(pkg, parsed); len(used) > 0 && path.Base(name) != "released.go" {
-			t.Errorf("%s uses %s, which is only for released wrappers: pass an argument or a view, as STYLE.md describes", name, used)
 		}
 		for _, keyName := range contextKeysIn(parsed) {
 			key := contextKey{pkg, keyName}

@@ -368,8 +368,8 @@ func TestRestoreAcrossArrivalsIsUnproven(t *testing.T) {
 		s.record("bucket")
 		s.call("PUT", "bucket/k", "old")
 		lagging := moment()
-		arriving := store.WithOrigin(s.t.Context(), &store.Origin{Operation: store.OperationSite})
-		_, err := s.store.DeleteObject(arriving, "bucket", "k", "", "", store.Conditions{})
+		arriving := store.CallOptions{Origin: &store.Origin{Operation: store.OperationSite}}
+		_, err := s.store.With(arriving).DeleteObject(s.t.Context(), "bucket", "k", "", "", store.Conditions{})
 		s.must(err)
 		promoted := moment()
 		if out := s.restoreTo(RestoreOptions{To: lagging}, "k", Restored); !strings.Contains(out.Unproven, "the other site") {

@@ -341,7 +341,7 @@ func (s recordedStore) Scan(ctx context.Context, shard ashlar.ShardID, req meta.
 	if err := s.c.enter(ctx, call{name: "scan"}); err != nil {
 		return meta.ScanPage{}, err
 	}
-	return s.host.Scan(wire.WithUnjournaled(ctx), shard, req)
+	return meta.Bind(s.host, meta.Options{Unjournaled: true}).Scan(ctx, shard, req)
 }
 
 func (s recordedStore) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {

@@ -77,7 +77,7 @@ func (c *emptyCluster) Restored(context.Context, ashlar.ID) error { return c.ste
 func (c *emptyCluster) dial(ashlar.HostID) (wire.Shards, error) { return c, nil }
 
 func (c *emptyCluster) call(ctx context.Context, name string) error {
-	if run := wire.ImportOf(ctx); run != c.m.Restore.Run {
+	if run := meta.OptionsOf(ctx).Import; run != c.m.Restore.Run {
 		c.t.Errorf("a %s of run %v", name, run)
 	}
 	time.Sleep(time.Second)

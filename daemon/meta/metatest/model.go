@@ -120,7 +120,7 @@ func (m *model) Scan(ctx context.Context, id ashlar.ShardID, req meta.ScanReques
 }
 
 func (s *shard) guard(ctx context.Context) error {
-	if g := meta.GuardOf(ctx); g.Key != nil && !s.holds(g.Cond(), nil) {
+	if g := meta.OptionsOf(ctx).Guard; g.Key != nil && !s.holds(g.Cond(), nil) {
 		return &meta.ConditionError{}
 	}
 	return nil

@@ -74,19 +74,19 @@ func (p *pin) close() (err error) {
 
 var _ wire.Backups = (*Host)(nil)
 
-// backupStep does one step of a backup.
-func (h *Host) backupStep(ctx context.Context, opts meta.Options, req wire.BackupRequest) (reply wire.BackupReply, err error) {
+// Backup does one step of a backup.
+func (h *Host) Backup(ctx context.Context, req wire.BackupRequest) (reply wire.BackupReply, err error) {
 	const op = "meta: backup"
 	switch req.Step {
 	case wire.BackupFreeze, wire.BackupThaw:
-		r, err := h.leader(ctx, opts, op, req.Shard)
+		r, err := h.leader(ctx, meta.Options{}, op, req.Shard)
 		if err != nil {
 			return reply, err
 		}
 		return reply, h.onCore(ctx, op, r, func(*core) error { return r.setFreeze(req) })
 	case wire.BackupPin:
 		// The read index says that we lead now; the freeze, that nobody led since.
-		r, err := h.readable(ctx, opts, op, req.Shard)
+		r, err := h.readable(ctx, meta.Options{}, op, req.Shard)
 		if err != nil {
 			return reply, err
 		}

@@ -26,12 +26,12 @@ var (
 	errRolledBack  = errors.New("the shard lacks changes that its journal or another replica has: run ashlar recover")
 )
 
-// getUnconfirmed is Host.Get that also reads a shard that is not confirmed, for the comparison.
-func (t *Tenure) getUnconfirmed(ctx context.Context, opts meta.Options, shard ashlar.ShardID, key []byte) (meta.Row, error) {
+// Get is Host.Get that also reads a shard that is not confirmed, for the comparison.
+func (t *Tenure) Get(ctx context.Context, shard ashlar.ShardID, key []byte) (meta.Row, error) {
 	const op = "meta: get"
 	ctx, cancel := bounded(ctx)
 	defer cancel()
-	r, err := t.h.leading(ctx, opts, op, shard)
+	r, err := t.h.leading(ctx, meta.Options{}, op, shard)
 	if err == nil && r.shard == t.r.shard && r != t.r { // the rows of another replica say nothing about this one
 		err = &wire.NoReplica{Shard: shard}
 	}
@@ -41,19 +41,19 @@ func (t *Tenure) getUnconfirmed(ctx context.Context, opts meta.Options, shard as
 	if err != nil {
 		return meta.Row{}, err
 	}
-	return t.h.shownRow(ctx, opts, op, r, key)
+	return t.h.shownRow(ctx, meta.Options{}, op, r, key)
 }
 
 // NoteKey returns the key of the row that Note writes.
 func NoteKey() []byte { return []byte{journal.RowKind, 'n'} }
 
-// commitNote commits a finding of the comparison, for later leaders. It is the only write of a shard that is not
+// Note commits a finding of the comparison, for later leaders. It is the only write of a shard that is not
 // confirmed. It does not add to ReachMark, so it hides no newer journal.
-func (t *Tenure) commitNote(ctx context.Context, opts meta.Options, value []byte) error {
+func (t *Tenure) Note(ctx context.Context, value []byte) error {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
 	txn := &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Puts: []meta.Put{{Key: NoteKey(), Value: value}}}
-	return t.h.replicate(ctx, opts, "meta: note", t.r, txn)
+	return t.h.replicate(ctx, meta.Options{}, "meta: note", t.r, txn)
 }
 
 // isFinding reports whether a transaction only writes the note, or the row that stops the shard. Old copies

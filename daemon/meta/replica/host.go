@@ -104,6 +104,7 @@ type Config struct {
 // Host is the replicas of metadata shards on one host. It implements
 // wire.Shards; all methods may be called concurrently.
 type Host struct {
+	meta.Plain
 	cfg   Config
 	log   *slog.Logger
 	db    *pebble.DB
@@ -185,6 +186,7 @@ func Open(cfg Config) (*Host, error) {
 		logQueue: newQueue[logTask](), applyQueue: newQueue[applyTask](), events: newQueue[event](),
 		snapshotSends: make(chan struct{}, snapshotSendsMax),
 	}
+	h.Plain = meta.PlainOf(calls{h})
 	h.update.retiring = map[ashlar.ReplicaID]*replica{}
 	h.update.kept, h.retirements = map[ashlar.ReplicaID]*replica{}, make(chan struct{}, 1)
 	h.shards.Store(&map[ashlar.ShardID]*replica{})

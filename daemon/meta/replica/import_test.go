@@ -42,7 +42,7 @@ func TestOnlyTheImportIsServedWhileRowsAreMissing(t *testing.T) {
 		demand("a read", ashlar.Unavailable, err)
 		_, _, err = s.ScanAt(ctx, 0, meta.ScanRequest{}, meta.At{})
 		demand("a read of any age", ashlar.Unavailable, err)
-		demand("another import", ashlar.Unavailable, s.Commit(wire.WithImport(ctx, ashlar.ID{8}), 0, simplePut("k", "other")))
+		demand("another import", ashlar.Unavailable, wire.BindImport(s, ashlar.ID{8}).Commit(ctx, 0, simplePut("k", "other")))
 		if err := importing.Commit(ctx, 0, simplePut("k", "saved")); err != nil {
 			t.Fatal(err)
 		}

@@ -295,7 +295,13 @@ func (t *Tenure) announce() {
 	}
 }
 
-// awaitRead is Await for a read with those options.
+// Await returns nil when the journal has everything up to an index, or the mode is not JournalOn.
+func (t *Tenure) Await(ctx context.Context, index uint64) error {
+	return t.awaitRead(ctx, meta.Options{}, index)
+}
+
+// awaitRead is Await for a read with those options. One that asks for the journal also waits for one to begin,
+// and for space unless it is a removal.
 func (t *Tenure) awaitRead(ctx context.Context, opts meta.Options, index uint64) error {
 	return t.await(ctx, index, func(mode JournalMode) bool {
 		return mode != JournalOn && !opts.Journaled || mode == JournalFull && opts.Removal

@@ -13,7 +13,6 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
-	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
 )
 
@@ -51,7 +50,9 @@ func TestWhichCallsWaitForTheJournal(t *testing.T) {
 		}
 	}
 	unjournaled := func(read call) call {
-		return func(ctx context.Context, s meta.Store) error { return read(wire.WithUnjournaled(ctx), s) }
+		return func(ctx context.Context, s meta.Store) error {
+			return read(ctx, meta.Bind(s, meta.Options{Unjournaled: true}))
+		}
 	}
 	replace := func(key string) call {
 		return commit(&meta.Txn{Deletes: [][]byte{[]byte("k")}, Puts: []meta.Put{{Key: []byte(key)}}})

@@ -246,7 +246,7 @@ func (x *GetRequest) GetDemands() *Demands {
 	return nil
 }
 
-// Demands are meta.GuardOf, meta.Journaled and meta.GenerationOf of a call.
+// Demands are the meta.Options of a call.
 type Demands struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Guard         []byte                 `protobuf:"bytes,1,opt,name=guard,proto3" json:"guard,omitempty"`

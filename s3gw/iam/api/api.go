@@ -77,8 +77,6 @@ type Request struct {
 	// BeginChange, if set, is called before an action that changes something or issues credentials is
 	// authorized. The action commits the record of the result, unless that is nil. An error rejects it.
 	BeginChange func(action string, params map[string]string) (*audit.Change, error)
-	// Audit is used if BeginChange is nil. The action runs in the context that it returns.
-	Audit func(action string, params map[string]string) context.Context
 
 	action *action // nil until the form was read
 	read   bool    // its parameters too
@@ -114,8 +112,6 @@ type query struct {
 func (q *query) beginChange() (err error) {
 	if q.BeginChange != nil {
 		q.change, err = q.BeginChange(q.action.need(), q.values)
-	} else {
-		q.change = q.changeInContext()
 	}
 	q.directory = q.directory.Audited(q.change)
 	return err

@@ -31,13 +31,8 @@ func (m *countedRows) Commit(ctx context.Context, shard ashlar.ShardID, txn *met
 	return m.Store.Commit(ctx, shard, txn)
 }
 
-func TestEveryActionIsAudited(t *testing.T) {
-	t.Run("argument", func(t *testing.T) { testEveryActionIsAudited(t, false) })
-	t.Run("context", func(t *testing.T) { testEveryActionIsAudited(t, true) })
-}
-
 // The phases give each changing action what it needs to succeed.
-func testEveryActionIsAudited(t *testing.T, inContext bool) {
+func TestEveryActionIsAudited(t *testing.T) {
 	issuer := httptest.NewServer(http.NotFoundHandler())
 	defer issuer.Close()
 	h, rows := start(t, issuer.URL), &countedRows{Store: metatest.NewModel()}
@@ -74,17 +69,10 @@ func testEveryActionIsAudited(t *testing.T, inContext bool) {
 		rows.commits, rows.recorded = 0, 0
 		r := &Request{Form: []byte(form.Encode()), Sender: root.who, AccessKey: root.key, Service: a.service(),
 			Value: func(string) []string { return nil }, Admitted: func() {},
-			Audit: func(action string, _ map[string]string) context.Context {
-				audited = true
-				ctx, _ := audit.Begin(t.Context(), audit.Record{Action: action})
-				return ctx
-			}}
-		if !inContext {
-			r.BeginChange = func(action string, _ map[string]string) (*audit.Change, error) {
+			BeginChange: func(action string, _ map[string]string) (*audit.Change, error) {
 				audited = true
 				return audit.NewChange(audit.Record{Action: action}), nil
-			}
-		}
+			}}
 		_, err := h.Answer(t.Context(), r)
 		if rows.recorded != min(rows.commits, 1) || a.sts && audited == (a.name == "GetCallerIdentity") {
 			t.Errorf("%s: audited %v, and %d of %d transactions have a record", a.name, audited, rows.recorded, rows.commits)

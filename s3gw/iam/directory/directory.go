@@ -268,6 +268,9 @@ func (ch *change) retire(key, counter []byte) {
 	ch.txn.Deletes = append(ch.txn.Deletes, key, counter)
 }
 
+// forRequest returns the options for a change that a caller of an exported method asks for; see Audited.
+func (d *Directory) forRequest() commitOptions { return commitOptions{audit: d.audit} }
+
 // commitOptions decide how a transaction is audited and stored.
 type commitOptions struct {
 	// audit is the request whose record is committed with the transaction. It is nil if there is none.
@@ -290,7 +293,7 @@ func (o commitOptions) asRemoval() commitOptions {
 
 // change is changeWith for the change that the caller asks for.
 func (d *Directory) change(ctx context.Context, fn func(*change) error) error {
-	return d.changeWith(ctx, d.forRequest(ctx), fn)
+	return d.changeWith(ctx, d.forRequest(), fn)
 }
 
 // changeWith decides by fn and commits, until nothing came in between. It forgets what

@@ -17,7 +17,7 @@ type fullDisks struct {
 }
 
 func (f *fullDisks) Commit(ctx context.Context, s ashlar.ShardID, txn *meta.Txn) error {
-	if !meta.Removal(ctx) {
+	if !meta.OptionsOf(ctx).Removal {
 		f.rejected++
 		return ashlar.E("test", "", ashlar.Full, nil)
 	}

@@ -92,7 +92,7 @@ func secretText(k sse.Key) string { return base64.StdEncoding.EncodeToString(k[:
 // CreateKey gives a user an access key. Its secret is returned here and nowhere else.
 func (d *Directory) CreateKey(ctx context.Context, a *iam.Account, user string) (id, secret string, k *AccessKey, err error) {
 	id = newAccessKey()
-	d.forRequest(ctx).audit.Note("AccessKeyId", id)
+	d.audit.Note("AccessKeyId", id)
 	raw := sse.NewKey()
 	k = &AccessKey{Format: format, User: user, Active: true, CreatedNs: d.clock().UnixNano()}
 	if k.Account, err = hex.DecodeString(a.Canonical); err != nil {

@@ -247,7 +247,7 @@ func (m *Mirror) Put(ctx context.Context, session uint64, states []*RowState) (f
 		}
 	}
 	// A standby that is full must still accept a revocation, and most of those write rows.
-	options := m.d.forRequest(ctx).asRemoval()
+	options := m.d.forRequest().asRemoval()
 	for done := 0; done < len(states) && err == nil; {
 		from := done
 		err = m.d.changeWith(ctx, options, func(ch *change) error {

@@ -94,7 +94,7 @@ func (r Rates) Set(ctx context.Context, kind, name string, requests *float64, by
 	if err != nil {
 		return shown, err
 	}
-	err = d.changeWith(ctx, d.forRequest(ctx).asRemoval(), func(ch *change) error {
+	err = d.changeWith(ctx, d.forRequest().asRemoval(), func(ch *change) error {
 		ch.options.audit.Amend(func(record *audit.Record) { record.Resource = name })
 		all := &RateLimits{Format: format}
 		if _, err := ch.read(rateLimitsRow(), all); err != nil {

@@ -145,13 +145,13 @@ func (d *Directory) alterTenant(ctx context.Context, options commitOptions, name
 
 // LimitTenant lets set change the limits of a tenant. It may run again.
 func (d *Directory) LimitTenant(ctx context.Context, name string, set func(*Tenant) error) (*Tenant, error) {
-	return d.alterTenant(ctx, d.forRequest(ctx), name, Tenant_SUSPENDED, func(_ *change, t *Tenant) error { return set(t) })
+	return d.alterTenant(ctx, d.forRequest(), name, Tenant_SUSPENDED, func(_ *change, t *Tenant) error { return set(t) })
 }
 
 // SuspendTenant suspends or resumes a tenant. Both work in a full cluster, where it may have to
 // stop writing or to delete.
 func (d *Directory) SuspendTenant(ctx context.Context, name string, suspend bool) (*Tenant, error) {
-	return d.alterTenant(ctx, d.forRequest(ctx).asRemoval(), name, Tenant_SUSPENDED, func(_ *change, t *Tenant) error {
+	return d.alterTenant(ctx, d.forRequest().asRemoval(), name, Tenant_SUSPENDED, func(_ *change, t *Tenant) error {
 		t.State = Tenant_ACTIVE
 		if suspend {
 			t.State = Tenant_SUSPENDED
@@ -166,7 +166,7 @@ func (d *Directory) RotateRootKey(ctx context.Context, name string, overlap time
 	if overlap < 0 || overlap > overlapMax {
 		return nil, "", invalid("The overlap must be between 0 and 90 days.")
 	}
-	t, err = d.alterTenant(ctx, d.forRequest(ctx), name, Tenant_SUSPENDED, func(ch *change, t *Tenant) (err error) {
+	t, err = d.alterTenant(ctx, d.forRequest(), name, Tenant_SUSPENDED, func(ch *change, t *Tenant) (err error) {
 		now, earlier := d.clock(), t.RootKeys
 		end := now.Add(overlap).Unix()
 		t.RootKeys = nil
@@ -194,7 +194,7 @@ func (d *Directory) RotateRootKey(ctx context.Context, name string, overlap time
 // DeleteTenant deletes a tenant and its identities, unless checkEmpty returns an error for its
 // canonical id. A call that was interrupted can be repeated.
 func (d *Directory) DeleteTenant(ctx context.Context, name string, checkEmpty func(ctx context.Context, owner string) error) (*Tenant, error) {
-	options := d.forRequest(ctx).asRemoval()
+	options := d.forRequest().asRemoval()
 	t, err := d.alterTenant(ctx, options, name, Tenant_DELETING, func(ch *change, t *Tenant) error {
 		key := row.CreationsKey(t.Id)
 		creations, err := d.row(ch.ctx, key)

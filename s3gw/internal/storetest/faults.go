@@ -69,7 +69,7 @@ func (s *Scene) RecoverAfter(n int, run Step) bool {
 		if calls == n {
 			s.Map.Generation++
 		}
-		if generation, bound := meta.GenerationOf(at.Ctx); at.Txn == nil || calls <= n || bound && generation < s.Map.Generation {
+		if fence := meta.OptionsOf(at.Ctx).Generation; at.Txn == nil || calls <= n || fence != nil && *fence < s.Map.Generation {
 			return nil
 		}
 		for _, cond := range at.Txn.Conds {

@@ -546,8 +546,8 @@ func TestDeletionsOfTheOtherSiteAreNotSent(t *testing.T) {
 		w.work()
 		version := w.put("key")
 		w.await(StateCurrent)
-		arriving := store.WithOrigin(t.Context(), &store.Origin{Operation: store.OperationSite})
-		_, err := w.source.DeleteObject(arriving, "bucket", "key", version, "", store.Conditions{})
+		arriving := store.CallOptions{Origin: &store.Origin{Operation: store.OperationSite}}
+		_, err := w.source.With(arriving).DeleteObject(t.Context(), "bucket", "key", version, "", store.Conditions{})
 		w.must(err)
 		w.await(StateCurrent)
 		w.wantCopies("key", version)

@@ -109,7 +109,7 @@ func (h fakeHost) CountStripes(context.Context, wire.CountRequest) (wire.Count, 
 func (h fakeHost) store(ctx context.Context, call string, shard ashlar.ShardID, key []byte) (meta.Store, error) {
 	h.c.mu.Lock()
 	defer h.c.mu.Unlock()
-	if h.c.stores[shard] == nil || h.c.m.Shards[shard].Import != wire.ImportOf(ctx) {
+	if h.c.stores[shard] == nil || h.c.m.Shards[shard].Import != meta.OptionsOf(ctx).Import {
 		return nil, hostError(ashlar.Unavailable)
 	}
 	return h.c.stores[shard], h.enter(ctx, fmt.Sprintf("%s %d %.1s", call, shard, key))

@@ -142,7 +142,7 @@ func (k *link) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) 
 	if k.dead.Load() || shard != 0 && k.w.othersDown.Load() || k.w.fault() != nil {
 		return errDown
 	}
-	if k.w.full.Load() && !meta.Removal(ctx) {
+	if k.w.full.Load() && !meta.OptionsOf(ctx).Removal {
 		return ashlar.E("test", "", ashlar.Full, nil)
 	}
 	k.w.commits.Add(1)
@@ -199,7 +199,7 @@ func (w *world) gateway() *gateway {
 func (g *gateway) kill() { g.dead.Store(true); g.stop() }
 
 func (g *gateway) withBucket(targets ...string) *gateway {
-	g.w.must(g.Configure(g.w.Context(), func(s *audit.Settings) error {
+	g.w.must(g.ChangeSettings(g.w.Context(), nil, func(s *audit.Settings) error {
 		*s = audit.Settings{Bucket: "log", Days: 1, Notify: targets}
 		return nil
 	}))
@@ -207,7 +207,7 @@ func (g *gateway) withBucket(targets ...string) *gateway {
 }
 
 func (g *gateway) change(name string) error {
-	ctx, c := g.Begin(g.w.Context(), audit.Record{Action: "s3:CreateBucket", Resource: name})
+	ctx, c := g.w.Context(), g.Begin(audit.Record{Action: "s3:CreateBucket", Resource: name})
 	err := g.View(meta.Options{}, c).Commit(ctx, 0, &meta.Txn{Puts: []meta.Put{{Key: row.BucketKey(name), Value: []byte{1}}}})
 	if err == nil {
 		g.Finish(ctx, c, audit.OK)
@@ -414,7 +414,7 @@ func TestCrashAfterSignIns(t *testing.T) {
 			reader, g := w.gateway(), w.gateway()
 			w.full.Store(c.full)
 			for range c.sent {
-				ctx, change := g.Begin(w.Context(), audit.Record{Action: "console:SignIn", Resource: "ann"})
+				ctx, change := w.Context(), g.Begin(audit.Record{Action: "console:SignIn", Resource: "ann"})
 				g.Finish(ctx, change, c.result)
 			}
 			w.full.Store(c.full && !c.recovers)
@@ -436,7 +436,7 @@ func TestFailuresAreBounded(t *testing.T) {
 	inWorld(t, func(w *world) {
 		g := w.gateway()
 		fail := func(r audit.Record) {
-			ctx, c := g.Begin(w.Context(), r)
+			ctx, c := w.Context(), g.Begin(r)
 			g.Finish(ctx, c, "AccessDenied")
 		}
 		for range 2000 {
@@ -537,8 +537,8 @@ func TestTargetsGetAllRecordsInOrder(t *testing.T) {
 		g.changes(300)
 		g.gets(1100, strings.Repeat("k", 1000))
 		time.Sleep(2 * pollEvery)
-		removal, _ := audit.Begin(w.Context(), audit.Record{})
-		w.must(g.Configure(removal, func(s *audit.Settings) error { s.Notify = nil; return nil }))
+		removal := audit.NewChange(audit.Record{})
+		w.must(g.ChangeSettings(w.Context(), removal, func(s *audit.Settings) error { s.Notify = nil; return nil }))
 		g.intact()
 		g.changes(5)
 		ctx, cancel := context.WithTimeout(w.Context(), 3*time.Minute)

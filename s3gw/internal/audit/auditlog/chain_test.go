@@ -126,7 +126,7 @@ func resourcesOf(records []audit.Record) (names []string) {
 
 func (w *world) logWith(settings audit.Settings) *Log {
 	l, _ := w.idleLog()
-	w.must(l.Configure(w.Context(), func(s *audit.Settings) error { *s = settings; return nil }))
+	w.must(l.ChangeSettings(w.Context(), nil, func(s *audit.Settings) error { *s = settings; return nil }))
 	return l
 }
 

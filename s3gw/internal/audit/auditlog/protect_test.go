@@ -224,13 +224,13 @@ func TestABucketIsMarkedBeforeItIsUsed(t *testing.T) {
 	sweep(t, func(w *world, f *fuse) bool {
 		b := &buckets{fuse: f}
 		l := w.protecting(b)
-		err := l.Configure(w.Context(), setBucket("current"))
+		err := l.ChangeSettings(w.Context(), nil, setBucket("current"))
 		failed := f.disarm()
 		if failed {
 			if settings, _ := l.Settings(w.Context()); !errors.Is(err, errInjected) || settings.Bucket != "" {
 				w.Errorf("the bucket is %q after %v", settings.Bucket, err)
 			}
-			err = l.Configure(w.Context(), setBucket("current"))
+			err = l.ChangeSettings(w.Context(), nil, setBucket("current"))
 		}
 		w.must(err)
 		w.expectMarked(b, "current")
@@ -243,8 +243,8 @@ func TestTwoGatewaysListTheirBuckets(t *testing.T) {
 	inWorld(t, func(w *world) {
 		b := &buckets{fuse: &fuse{}}
 		l := w.protecting(b)
-		beforeFirstCommit(l, func() { w.must(w.protecting(b).Configure(w.Context(), setBucket("former"))) })
-		w.must(l.Configure(w.Context(), setBucket("current")))
+		beforeFirstCommit(l, func() { w.must(w.protecting(b).ChangeSettings(w.Context(), nil, setBucket("former"))) })
+		w.must(l.ChangeSettings(w.Context(), nil, setBucket("current")))
 		w.expectListed(w.protecting(b), "current", "former")
 	})
 }

@@ -135,6 +135,12 @@ func isSignIn(r *audit.Record) bool {
 	return r.Action == "console:SignIn" || strings.HasPrefix(r.Action, "sts:")
 }
 
+// Begin returns the change for what has no S3 request, such as a sign-in at the console.
+func (l *Log) Begin(r audit.Record) *audit.Change {
+	r.Request, r.Via = ashlar.NewID().String(), l.Gateway
+	return audit.NewChange(r)
+}
+
 // Admit returns the change for a request, or an error with which that must be rejected, without a record.
 func (l *Log) Admit(r audit.Record) (*audit.Change, error) {
 	p := purposeOf(&r)

@@ -82,7 +82,7 @@ func TestSignInsBeyondTheShareAreCounted(t *testing.T) {
 		g := w.gateway()
 		g.ShareBytes = 10_000
 		for _, actor := range append(strings.Fields(strings.Repeat("ann ", 200)), "bob") {
-			ctx, c := g.Begin(w.Context(), audit.Record{Account: "1", Actor: actor, Action: "console:SignIn", Resource: actor})
+			ctx, c := w.Context(), g.Begin(audit.Record{Account: "1", Actor: actor, Action: "console:SignIn", Resource: actor})
 			g.Finish(ctx, c, audit.OK)
 		}
 		time.Sleep(2 * lossEvery)
@@ -120,7 +120,7 @@ func TestAFullTargetQueueSlowsTenants(t *testing.T) {
 	inWorld(t, func(w *world) {
 		g := w.gateway()
 		notifies := func(targets ...string) {
-			w.must(g.Configure(w.Context(), func(s *audit.Settings) error { s.Notify = targets; return nil }))
+			w.must(g.ChangeSettings(w.Context(), nil, func(s *audit.Settings) error { s.Notify = targets; return nil }))
 			time.Sleep(2 * pollEvery)
 		}
 		g.SetMax(5)

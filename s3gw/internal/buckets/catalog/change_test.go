@@ -45,7 +45,7 @@ func TestABucketIsDeletedWithAFullJournal(t *testing.T) {
 		s := NewScene(t, 1, UploadParts, MoveAway)
 		pt := s.Bucket().Partition(0)
 		s.Calls.Before = func(c Call) error {
-			if c.Txn != nil && !meta.Removal(c.Ctx) {
+			if c.Txn != nil && !meta.OptionsOf(c.Ctx).Removal {
 				return ashlar.E("test", "", ashlar.Full, nil)
 			}
 			return nil
@@ -151,13 +151,13 @@ func TestDeletionContinuesBehindAnotherGateway(t *testing.T) {
 func TestAContinuedDeletionIsNotTheChangeOfItsHelper(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewScene(t, 1, StallDeletion)
-		ctx, _ := audit.Begin(s.Ctx, audit.Record{})
+		view := s.With(store.CallOptions{Audit: audit.NewChange(audit.Record{})})
 		s.Calls.Before = func(c Call) error {
 			if c.Txn != nil && slices.ContainsFunc(c.Txn.Puts, func(p meta.Put) bool { return p.Key[0] == row.KindAudit }) {
 				t.Errorf("%v writes the record", c)
 			}
 			return nil
 		}
-		Want(t, s.PutSetting(ctx, "b", "tagging", []byte("tags")), store.ErrNoSuchBucket)
+		Want(t, view.PutSetting(s.Ctx, "b", "tagging", []byte("tags")), store.ErrNoSuchBucket)
 	})
 }

@@ -46,14 +46,6 @@ type Counters struct {
 	Behind atomic.Int64
 }
 
-// With returns a view of s whose calls to the metadata have these options too.
-func (s *Service) With(options metadb.Options) *Service {
-	view := *s
-	view.Txns = s.Txns.With(options)
-	view.DB, view.Catalog = view.Txns.DB, view.Txns.Catalog
-	return &view
-}
-
 // Run expires what is due, looking every so often, until ctx ends. Any
 // number of Stores may run it: for each shard the one with the lease works, and
 // another takes over when a lease has run out. So an expiry is late by at most

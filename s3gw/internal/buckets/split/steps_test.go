@@ -27,7 +27,7 @@ func TestEachStepOfAMoveWaitsForTheJournal(t *testing.T) {
 		s, fenced := NewScene(t, 1, Crowded), false
 		s.Calls.Before = func(c Call) error {
 			ofSource := c.On == 0 && c.Key[0] == row.KindRedo && c.Verb == "scan"
-			if journaled := meta.Journaled(c.Ctx); (c.Txn != nil || ofSource) && journaled == (ofSource && fenced) {
+			if journaled := meta.OptionsOf(c.Ctx).Journaled; (c.Txn != nil || ofSource) && journaled == (ofSource && fenced) {
 				t.Errorf("%v waits for the journal: %t", c, journaled)
 			}
 			return nil
@@ -111,7 +111,7 @@ func TestOneRequestHelpsASwitch(t *testing.T) {
 			s.Do(Elsewhere(MoveTo(shard), ReachPhase(row.Relocation_SWITCHING)))
 			var looks atomic.Int64
 			s.Calls.Before = func(c Call) error {
-				if !meta.Removal(c.Ctx) {
+				if !meta.OptionsOf(c.Ctx).Removal {
 					t.Errorf("%v lacks the option", c)
 				}
 				if c.Verb == "scan" && c.Key[0] == row.KindRelocation {

@@ -155,7 +155,7 @@ func TestFullQueueCanBeFreedInAFullStore(t *testing.T) {
 			r.Tells(t, "b", hears, other)
 			fill(t, r, "b", 20)
 			r.Meta.OnCommit(func(ctx context.Context, _ ashlar.ShardID, txn *meta.Txn, next func() error) error {
-				if !meta.Removal(ctx) && len(txn.Deletes) == 0 {
+				if !meta.OptionsOf(ctx).Removal && len(txn.Deletes) == 0 {
 					return ashlar.E("test", "", ashlar.Full, nil)
 				}
 				return next()

@@ -31,7 +31,7 @@ func TestEventsOfEverything(t *testing.T) {
 	var e Ear
 	r.Put(t, "b", "before", "x") // nobody is told
 	r.Tells(t, "b")
-	r.Ctx = store.WithOrigin(r.Ctx, &store.Origin{Principal: "AKID", Source: "10.0.0.1", Request: "REQ", Host: "gw1"})
+	r.Store = r.With(store.CallOptions{Origin: &store.Origin{Principal: "AKID", Source: "10.0.0.1", Request: "REQ", Host: "gw1"}})
 	o := r.Put(t, "b", "k", "content")
 	_, err := r.PutObject(r.Ctx, &store.PutRequest{Bucket: "b", Key: "k", Owner: "me", Posted: true}, Body([]byte("form")))
 	Want(t, err, nil)
@@ -121,17 +121,17 @@ func TestTargetsAreTested(t *testing.T) {
 	r := NewRig(t)
 	r.Events().SetMax(2)
 	Want(t, r.CreateBucket(r.Ctx, "me", "told", ""), nil)
-	ctx := store.WithOrigin(r.Ctx, &store.Origin{Principal: "AKID", Source: "10.0.0.1", Request: "REQ", Host: "gw1"})
+	view := r.With(store.CallOptions{Origin: &store.Origin{Principal: "AKID", Source: "10.0.0.1", Request: "REQ", Host: "gw1"}})
 	rule := func(id, target, event string) notify.Rule {
 		return notify.Rule{ID: id, ARN: notify.ARN(target, "webhook"), Events: []string{event}}
 	}
 	config := &notify.Config{Rules: []notify.Rule{
 		rule("1", "ear", notify.Put), rule("2", "other", notify.Copy), rule("3", "ear", notify.Delete),
 	}}
-	Want(t, r.SetNotification(ctx, "told", config, true), nil)
-	Want(t, r.SetNotification(ctx, "told", config, false), nil)
-	Want(t, r.SetNotification(ctx, "told", nil, true), nil)
-	Want(t, r.SetNotification(ctx, "nowhere", config, true), store.ErrNoSuchBucket)
+	Want(t, view.SetNotification(r.Ctx, "told", config, true), nil)
+	Want(t, view.SetNotification(r.Ctx, "told", config, false), nil)
+	Want(t, view.SetNotification(r.Ctx, "told", nil, true), nil)
+	Want(t, view.SetNotification(r.Ctx, "nowhere", config, true), store.ErrNoSuchBucket)
 	r.Audit(t)
 	for _, target := range []string{"ear", "other"} {
 		var e Ear
@@ -147,7 +147,7 @@ func TestTargetsAreTested(t *testing.T) {
 	}
 	for range 4 { // also into a full queue
 		r.Clock.Advance(notifyqueue.LookEvery)
-		Want(t, r.SetNotification(ctx, "told", config, true), nil)
+		Want(t, view.SetNotification(r.Ctx, "told", config, true), nil)
 	}
 	r.Audit(t)
 	list, err := r.Queues(r.Ctx)

@@ -41,7 +41,6 @@ func (s *Service) NewAdopter() *Adopter {
 // Prepare adds the record of a bucket unless its name is in use, and keeps a manifest for Add. It
 // ignores other rows.
 func (a *Adopter) Prepare(ctx context.Context, r meta.Row) error {
-	a = a.forContext(ctx)
 	if r.Key[0] == row.KindManifest {
 		a.manifests.put(r)
 	}
@@ -87,7 +86,6 @@ var ErrNotAdopted = errors.New("it cannot be added")
 // Add adds the version in an object row, unless a later write has replaced it. If the key has it, that gets only
 // its lock, and its extents in place of freed ones. It ignores other rows, and is safe for concurrent use. Errors: ErrNotAdopted.
 func (a *Adopter) Add(ctx context.Context, r meta.Row) error {
-	a = a.forContext(ctx)
 	return a.change(ctx, r, func(ch *keytxn.Change, version keytxn.Version) error { return a.adopt(ctx, ch, version) })
 }
 
@@ -107,7 +105,6 @@ func (a *Adopter) Differs(ctx context.Context, r meta.Row) (differs bool, err er
 // Renew gives a version its latest row, if it still has an outdated one. It keeps its lock, and frees no piece.
 // Errors: ErrNotAdopted.
 func (a *Adopter) Renew(ctx context.Context, outdated, latest meta.Row) error {
-	a = a.forContext(ctx)
 	was, err := rowconv.DecodeObject(&outdated)
 	if err != nil {
 		return errors.Join(ErrNotAdopted, err)

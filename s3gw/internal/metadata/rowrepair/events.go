@@ -38,7 +38,6 @@ func versionEvent(r meta.Row) (row.QueueEntry, *row.Event) {
 // left out: it would get the highest sequencer, and tell its reader a state that the key does not have.
 // Requeue comes after Add for all rows, ignores other rows, and is safe for concurrent use.
 func (a *Adopter) Requeue(ctx context.Context, r meta.Row) error {
-	a = a.forContext(ctx)
 	entry, event := versionEvent(r)
 	if event == nil {
 		return nil

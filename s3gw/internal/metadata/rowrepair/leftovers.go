@@ -21,7 +21,6 @@ import (
 // RemoveLeftovers deletes the object rows of other partitions' keys from a slot, if the bucket's record names it.
 // It frees no piece. The caller must have added those of the versions that their own partitions lack.
 func (a *Adopter) RemoveLeftovers(ctx context.Context, shard ashlar.ShardID, slot row.Slot) error {
-	a = a.forContext(ctx)
 	name, err := a.references.Name(ctx, slot.Bucket)
 	if err != nil || name == "" {
 		return err

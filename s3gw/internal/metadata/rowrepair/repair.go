@@ -29,7 +29,7 @@ func (s *Service) RepairBuckets(ctx context.Context) (names []string, err error)
 // Closed returns the names of the buckets that need RepairBuckets because a partition has lost its open marker.
 // It changes nothing.
 func (a *Adopter) Closed(ctx context.Context) (names []string, err error) {
-	s := a.forContext(ctx).s
+	s := a.s
 	return s.repairEach(ctx, func(ctx context.Context, b *catalog.Bucket) (bool, error) {
 		for _, pt := range b.Partitions() {
 			if lost, err := s.Catalog.HasLostMarker(ctx, b, pt); lost || err != nil {

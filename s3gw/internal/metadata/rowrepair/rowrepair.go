@@ -30,9 +30,3 @@ type Service struct {
 	Txns    *keytxn.Service
 	Splits  *split.Splitter
 }
-
-// With returns a view of s whose calls to the metadata have these options too.
-func (s *Service) With(options metadb.Options) *Service {
-	txns := s.Txns.With(options)
-	return &Service{DB: txns.DB, Catalog: txns.Catalog, Txns: txns, Splits: s.Splits.With(options)}
-}

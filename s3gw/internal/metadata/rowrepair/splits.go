@@ -38,7 +38,6 @@ type Adoption struct {
 // What a repetition would not find again is first given to report, so that an interruption cannot hide it.
 // Buckets are repaired side by side, but the calls of report do not overlap.
 func (a *Adopter) RepairSplits(ctx context.Context, shards int, damage split.Damage, report func(Adoption) error) (names []string, err error) {
-	a = a.forContext(ctx)
 	s, report := a.s, oneAtATime(report)
 	return s.repairEach(ctx, func(ctx context.Context, b *catalog.Bucket) (bool, error) {
 		damage := damage.In(b.Name)
@@ -76,7 +75,7 @@ func (a *Adopter) RepairSplits(ctx context.Context, shards int, damage split.Dam
 // each with the shards of those partitions. It ignores what a known damage explains, and changes nothing.
 func (a *Adopter) Misplaced(ctx context.Context, known split.Damage) (map[string][]ashlar.ShardID, error) {
 	var mu sync.Mutex
-	s, all := a.forContext(ctx).s, map[string][]ashlar.ShardID{}
+	s, all := a.s, map[string][]ashlar.ShardID{}
 	_, err := s.repairEach(ctx, func(ctx context.Context, b *catalog.Bucket) (bool, error) {
 		found, err := s.misplaced(ctx, b)
 		found = slices.DeleteFunc(found, func(id ashlar.ShardID) bool { return known.In(b.Name).Affects(id) })

@@ -29,11 +29,6 @@ type Rewriter struct {
 // Rewriter returns one. Its methods may be called from many goroutines.
 func (s *Service) Rewriter() *Rewriter { return &Rewriter{s, striperefs.New(s.DB.Meta)} }
 
-// with returns a view of r whose calls to the metadata have these options too.
-func (r *Rewriter) with(options metadb.Options) *Rewriter {
-	return &Rewriter{r.s.With(options), r.names}
-}
-
 // Task is the rewrite of one version, or the transitions of one key.
 type Task struct {
 	// At is where a scan begins that finds it again.
@@ -44,13 +39,13 @@ type Task struct {
 	Extents []ashlar.Extent
 	// Conversion is done first, and stores what it copies in that class too.
 	Conversion Conversion
-	run        func(context.Context, metadb.Options, Admit) (Rewritten, error)
+	run        func(context.Context, Admit) (Rewritten, error)
 }
 
 // Run does what is still to be done. It changes nothing that a client can see but the class
 // of a transition, and may be repeated or run twice at once.
-func (t Task) Run(ctx context.Context, options metadb.Options, admit Admit) (Rewritten, error) {
-	return t.run(ctx, options, admit)
+func (t Task) Run(ctx context.Context, admit Admit) (Rewritten, error) {
+	return t.run(ctx, admit)
 }
 
 // Tasks is one page of a scan.
@@ -145,7 +140,7 @@ func (t Task) due() bool { return len(t.Extents) > 0 || t.Conversion.Bytes > 0 }
 
 // failing returns a task that reports the error of one row, so that the scan goes on.
 func failing(at []byte, err error) Task {
-	return Task{At: at, run: func(context.Context, metadb.Options, Admit) (Rewritten, error) { return Rewritten{}, err }}
+	return Task{At: at, run: func(context.Context, Admit) (Rewritten, error) { return Rewritten{}, err }}
 }
 
 // servedElsewhere reports whether a row is in a slot that does not serve its key, and returns the version as the
@@ -169,9 +164,8 @@ func (r *Rewriter) servedElsewhere(ctx context.Context, shard ashlar.ShardID, sl
 	return serving, true, err
 }
 
-func (r *Rewriter) rewriting(id ashlar.BucketID, key, version string) func(context.Context, metadb.Options, Admit) (Rewritten, error) {
-	return func(ctx context.Context, options metadb.Options, admit Admit) (Rewritten, error) {
-		r := r.with(options)
+func (r *Rewriter) rewriting(id ashlar.BucketID, key, version string) func(context.Context, Admit) (Rewritten, error) {
+	return func(ctx context.Context, admit Admit) (Rewritten, error) {
 		b, err := r.bucket(ctx, id)
 		if errors.Is(err, storeerr.ErrNoSuchBucket) {
 			return Rewritten{}, nil

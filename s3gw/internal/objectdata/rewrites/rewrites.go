@@ -43,11 +43,3 @@ type Counters struct {
 	// any reason, and Errors the copies that were begun and failed.
 	Transitioned, RewrittenBytes, Errors atomic.Int64
 }
-
-// With returns a view of s whose calls to the metadata have these options too.
-func (s *Service) With(options metadb.Options) *Service {
-	view := *s
-	view.Txns = s.Txns.With(options)
-	view.DB, view.Catalog = view.Txns.DB, view.Txns.Catalog
-	return &view
-}

@@ -26,8 +26,7 @@ func (r *Rewriter) Transitions(ctx context.Context, shard ashlar.ShardID, from [
 	out := Tasks{Next: page.Next}
 	for i := range page.Rows {
 		entry := &page.Rows[i]
-		out.List = append(out.List, Task{At: entry.Key, run: func(ctx context.Context, options metadb.Options, admit Admit) (Rewritten, error) {
-			r := r.with(options)
+		out.List = append(out.List, Task{At: entry.Key, run: func(ctx context.Context, admit Admit) (Rewritten, error) {
 			done, err := r.transition(ctx, entry.Key, admit)
 			r.s.Transitioned.Add(int64(done.Versions))
 			if err == nil || errors.Is(err, storeerr.ErrNoSuchBucket) {

@@ -374,8 +374,8 @@ func TestAPromotionLeavesTheReplicasAlone(t *testing.T) {
 	w.sync()
 	east.replicate(targets)
 	w.sync()
-	byRule := store.WithOrigin(t.Context(), &store.Origin{Operation: store.OperationLifecycle})
-	_, err := east.any().store.DeleteObject(byRule, "bucket", "k", expired.Version, "", store.Conditions{})
+	byRule := store.CallOptions{Origin: &store.Origin{Operation: store.OperationLifecycle}}
+	_, err := east.any().store.With(byRule).DeleteObject(t.Context(), "bucket", "k", expired.Version, "", store.Conditions{})
 	w.must(err)
 	west.promote(false)
 	west.wantStatus(replication.Completed, replication.Completed)

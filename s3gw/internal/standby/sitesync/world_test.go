@@ -291,7 +291,7 @@ func (p *process) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Tx
 	if p.alive.Err() != nil {
 		return ashlar.E("test", "", ashlar.Denied, errors.New("the gateway has ended"))
 	}
-	if p.full.Load() && len(txn.Puts) > 0 && !meta.Removal(ctx) {
+	if p.full.Load() && len(txn.Puts) > 0 && !meta.OptionsOf(ctx).Removal {
 		return ashlar.E("test", "", ashlar.Denied, errors.New("the journal is full"))
 	}
 	return p.rows.Commit(ctx, shard, txn)

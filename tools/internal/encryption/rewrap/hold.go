@@ -40,6 +40,10 @@ func (h *hold) Calls() (meta.Store, meta.Calls) { return h, h.calls() }
 
 func (h *hold) calls() heldCalls { return heldCalls{meta.CallsOf(h.Store), h} }
 
+func (h *hold) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+	return meta.PlainOf(h.calls()).Commit(ctx, shard, txn)
+}
+
 type heldCalls struct {
 	meta.Calls
 	hold *hold

@@ -28,7 +28,7 @@ func (r *recovering) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta
 		next.Generation++
 		r.rig.cluster.Store(&next)
 	}
-	if generation, bound := meta.GenerationOf(ctx); bound && generation < r.rig.cluster.Load().Generation {
+	if fence := meta.OptionsOf(ctx).Generation; fence != nil && *fence < r.rig.cluster.Load().Generation {
 		return errOffline
 	}
 	return r.Store.Commit(ctx, shard, txn)

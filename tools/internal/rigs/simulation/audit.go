@@ -53,7 +53,7 @@ func (w *world) configureAudit() {
 		return
 	}
 	configure := func() error {
-		return w.admin.gateways[0].log.Configure(w.ctx, func(s *audit.Settings) error {
+		return w.admin.gateways[0].log.ChangeSettings(w.ctx, nil, func(s *audit.Settings) error {
 			s.Bucket, s.Days = "audit", w.shape.AuditDays
 			return nil
 		})

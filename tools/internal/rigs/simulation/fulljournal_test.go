@@ -30,23 +30,23 @@ func (j *journalRun) exact() bool {
 
 func TestOnlyRemovalsPassAFullJournal(t *testing.T) {
 	runJournal(t, oneDisk, func(j *journalRun) {
-		replace := func(ctx context.Context) error {
-			ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+		replace := func(options meta.Options) error {
+			ctx, cancel := context.WithTimeout(j.ctx, 3*time.Second)
 			defer cancel()
-			return j.rows.Commit(ctx, 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Deletes: [][]byte{[]byte("U")}, Puts: []meta.Put{{Key: []byte("T")}}})
+			return meta.Bind(j.rows, options).Commit(ctx, 0, &meta.Txn{ID: ashlar.RequestID(ashlar.NewID()), Deletes: [][]byte{[]byte("U")}, Puts: []meta.Put{{Key: []byte("T")}}})
 		}
 		if !j.exact() {
 			t.Error("a journal that has everything is not exact")
 		}
 		capacity := j.diskBytes
 		j.change(func() { j.diskBytes = 1 })
-		if err := replace(j.ctx); !ashlar.Is(err, ashlar.Unavailable) {
+		if err := replace(meta.Options{}); !ashlar.Is(err, ashlar.Unavailable) {
 			t.Errorf("the write that finds the journal full: %v", err)
 		}
-		if err := replace(j.ctx); !ashlar.Is(err, ashlar.Full) {
+		if err := replace(meta.Options{}); !ashlar.Is(err, ashlar.Full) {
 			t.Errorf("a write that deletes a row too: %v", err)
 		}
-		if err := replace(meta.WithJournaled(meta.WithRemoval(j.ctx), true)); err != nil {
+		if err := replace(meta.Options{Removal: true, Journaled: true}); err != nil {
 			t.Errorf("a removal that writes a row too: %v", err)
 		}
 		if err := j.delete(j.model.objects[0]); err != nil || j.exact() {
