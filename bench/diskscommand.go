@@ -12,7 +12,6 @@ import (
 
 func disksCommand() *cobra.Command {
 	var o harddisks.Options
-	var gib uint16
 	c := &cobra.Command{
 		Use:   "disks DIR",
 		Short: "Provide modelled hard disks as loop devices, for any server",
@@ -27,9 +26,6 @@ Name DIR in "ashlar bench s3 --disks-dir", or as disks in the file of "ashlar be
 			ctx, release := untilInterrupted(c.Context())
 			defer release()
 			o.Dir = args[0]
-			if c.Flags().Changed("gib") {
-				o.Bytes = int64(gib) * ashlar.GiB
-			}
 			set, err := harddisks.Start(ctx, o)
 			if err != nil {
 				return fmt.Errorf("bench disks: %w", err)
@@ -41,8 +37,7 @@ Name DIR in "ashlar bench s3 --disks-dir", or as disks in the file of "ashlar be
 	}
 	c.Flags().IntVar(&o.Count, "disks", 12, "number of disks")
 	c.Flags().Int64Var(&o.Bytes, "disk-size", 20*ashlar.GiB, "size of each disk; DIR needs space only for what is written")
-	c.Flags().Uint16Var(&gib, "gib", 20, "--disk-size in GiB, as earlier releases had it")
-	c.Flags().Lookup("disk-size").DefValue, c.Flags().Lookup("gib").Hidden = "20GiB", true
+	c.Flags().Lookup("disk-size").DefValue = "20GiB"
 	c.Flags().BoolVar(&o.Ext4, "ext4", false, "format each disk with ext4 and mount it")
 	return c
 }

@@ -43,7 +43,7 @@ done
 key=bench secret=$(head -c 15 /dev/urandom | base32)
 ASHLAR_ACCESS_KEY=$key ASHLAR_SECRET_KEY=$secret "$ASHLAR" dev --dir "$work/dev" --zones 1 --hosts 1 --disks 12 --members 1 \
 	--code 8+4 --stripe-size "$STRIPE" --read-cache=false --devices "$(<"$work/ashlar.devices")" \
-	--s3 "127.0.0.1:$PORT" --admin "127.0.0.1:$((PORT + 1))" --console '' >"$work/ashlar.log" 2>&1 &
+	--s3 "127.0.0.1:$PORT" --admin-listen "127.0.0.1:$((PORT + 1))" --console-listen '' >"$work/ashlar.log" 2>&1 &
 servers+=($!)
 
 MINIO_ROOT_USER=$key MINIO_ROOT_PASSWORD=$secret MINIO_STORAGE_CLASS_STANDARD=EC:4 MINIO_BROWSER=off MINIO_UPDATE=off \

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/transport"
 	secure "ashlar/placement/wire"
 )
 
@@ -16,7 +17,7 @@ var localRetry = ashlar.Backoff{Min: time.Second, Max: time.Minute}
 // The host works without it.
 func (h *Host) serveLocal(run context.Context, identity *secure.Identity, addr string, serve func(net.Listener) error) {
 	addr = h.cfg.advertised(addr)
-	self := secure.LocalHost{Cluster: h.place.Map().Cluster, Host: h.id}
+	self := transport.LocalHost{Cluster: h.place.Map().Cluster, Host: h.id}
 	ln, err := identity.ListenLocal(addr, self, h.log)
 	if err != nil {
 		h.log.Warn("the Unix socket cannot be opened: a gateway on this server uses the network until it can", "error", err)

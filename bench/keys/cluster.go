@@ -46,7 +46,7 @@ const goneMax = 30 * time.Second
 func start(ctx context.Context, o *Options) (*cluster, error) {
 	o.Progress("starting the cluster")
 	c := &cluster{dir: o.clusterDir(), errors: &bytes.Buffer{}}
-	args := []string{"dev", "--json", "--dir", c.dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0",
+	args := []string{"dev", "--json", "--dir", c.dir, "--s3", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0",
 		"--metadata-cache", metadataCache}
 	args = append(args, installed.AsSeparateMachines(ctx, o.Program)...)
 	if _, err := os.Stat(c.dir); err != nil {

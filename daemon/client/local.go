@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/transport"
 	"ashlar/daemon/wire"
 	"ashlar/placement/topology"
-	secure "ashlar/placement/wire"
 )
 
 // localRetry paces the attempts to return from the network to a Unix socket.
@@ -52,7 +52,7 @@ func (h *Hosts) IsLocal(id ashlar.HostID) bool {
 type route struct {
 	hosts *Hosts
 	to    topology.Host
-	want  secure.LocalHost
+	want  transport.LocalHost
 	log   *slog.Logger
 
 	local   atomic.Bool
@@ -66,7 +66,7 @@ func (h *Hosts) newRoute(m *topology.Map, to *topology.Host) *route {
 	if h.localLog == nil || h.localOnly != "" && h.localOnly != to.Name {
 		return nil
 	}
-	r := &route{hosts: h, to: *to, want: secure.LocalHost{Cluster: m.Cluster, Host: to.ID}, log: h.localLog.With("host", to.Name)}
+	r := &route{hosts: h, to: *to, want: transport.LocalHost{Cluster: m.Cluster, Host: to.ID}, log: h.localLog.With("host", to.Name)}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r
 }

@@ -19,6 +19,7 @@ import (
 	"ashlar"
 	"ashlar/daemon/buffer"
 	"ashlar/daemon/meta"
+	"ashlar/daemon/transport"
 	"ashlar/daemon/wire"
 	"ashlar/internal/integrationtest"
 	"ashlar/placement/topology"
@@ -72,9 +73,11 @@ func startNeighbour(t *testing.T) *neighbour {
 	return n
 }
 
-func (n *neighbour) self() secure.LocalHost { return secure.LocalHost{Cluster: n.m.Cluster, Host: 1} }
+func (n *neighbour) self() transport.LocalHost {
+	return transport.LocalHost{Cluster: n.m.Cluster, Host: 1}
+}
 
-func (n *neighbour) openSockets(t *testing.T, as secure.LocalHost) {
+func (n *neighbour) openSockets(t *testing.T, as transport.LocalHost) {
 	for addr, serve := range n.serve {
 		ln, err := noCertificate.ListenLocal(addr, as, slog.New(slog.DiscardHandler))
 		if err != nil {
@@ -127,12 +130,12 @@ func TestSocketGrantsAGatewaysPermissions(t *testing.T) {
 
 func TestOnlyTheWantedHostsSocketIsUsed(t *testing.T) {
 	for name, c := range map[string]struct {
-		as   secure.LocalHost
+		as   transport.LocalHost
 		only string
 	}{
-		"another host":    {as: secure.LocalHost{Cluster: ashlar.ClusterID{7}, Host: 2}},
-		"another cluster": {as: secure.LocalHost{Cluster: ashlar.ClusterID{8}, Host: 1}},
-		"turned off":      {as: secure.LocalHost{Cluster: ashlar.ClusterID{7}, Host: 1}, only: "none"},
+		"another host":    {as: transport.LocalHost{Cluster: ashlar.ClusterID{7}, Host: 2}},
+		"another cluster": {as: transport.LocalHost{Cluster: ashlar.ClusterID{8}, Host: 1}},
+		"turned off":      {as: transport.LocalHost{Cluster: ashlar.ClusterID{7}, Host: 1}, only: "none"},
 	} {
 		n := startNeighbour(t)
 		n.openSockets(t, c.as)

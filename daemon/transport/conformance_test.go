@@ -296,7 +296,7 @@ func startRig(t *testing.T, c carrier) *rig {
 		t.Fatal(err)
 	}
 	r.addr = port.Addr().String()
-	socket, err := self.ListenLocal(r.addr, secure.LocalHost{}, slog.New(slog.DiscardHandler))
+	socket, err := self.ListenLocal(r.addr, transport.LocalHost{}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -320,7 +320,7 @@ func (r *rig) connect(t *testing.T) (_ face, _ *network, end func()) {
 	}
 	peer := wire.Peer{Identity: r.caller, Dial: func(ctx context.Context, addr string) (conn net.Conn, err error) {
 		if r.unix {
-			conn, err = r.caller.DialLocal(ctx, addr, secure.LocalHost{})
+			conn, err = r.caller.DialLocal(ctx, addr, transport.LocalHost{})
 		} else {
 			conn, err = wire.DialTCP(ctx, addr)
 		}

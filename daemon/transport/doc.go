@@ -9,6 +9,5 @@
 // its server (local.go). conformance_test.go has what every carrier must do.
 //
 // The package knows nothing of pieces, disks or the cluster map. Package daemon/wire defines the calls,
-// and package placement/wire decides who may connect. It would be below an internal folder if that
-// package did not have to keep the names that version 4 released there.
+// and package placement/wire decides who may connect.
 package transport

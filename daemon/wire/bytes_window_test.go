@@ -10,6 +10,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/buffer"
+	"ashlar/daemon/transport"
 	secure "ashlar/placement/wire"
 )
 
@@ -35,7 +36,7 @@ const borrowMin = 256 * ashlar.KiB
 // localBytesConn remembers the connections that it has opened.
 type localBytesConn struct {
 	*bytesConn
-	opened []*secure.LocalConn
+	opened []*transport.LocalConn
 }
 
 func serveLocally(t *testing.T, source Stripes, memory *buffer.Share) *localBytesConn {
@@ -44,7 +45,7 @@ func serveLocally(t *testing.T, source Stripes, memory *buffer.Share) *localByte
 		t.Fatal(err)
 	}
 	var id *secure.Identity
-	ln, err := id.ListenLocal(port.Addr().String(), secure.LocalHost{}, slog.New(slog.DiscardHandler))
+	ln, err := id.ListenLocal(port.Addr().String(), transport.LocalHost{}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +53,7 @@ func serveLocally(t *testing.T, source Stripes, memory *buffer.Share) *localByte
 	go server.Serve(ln)
 	c := &localBytesConn{}
 	c.bytesConn = newBytesConn(Peer{Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-		conn, err := id.DialLocal(ctx, addr, secure.LocalHost{})
+		conn, err := id.DialLocal(ctx, addr, transport.LocalHost{})
 		c.opened = append(c.opened, conn)
 		return conn, err
 	}}.host(port.Addr().String()))

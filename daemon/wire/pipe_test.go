@@ -115,13 +115,13 @@ func startPiped(t *testing.T, how pipeSetup) (*pipedHost, *bytesConn, ShardsConn
 	var peer Peer
 	if how == asGateway {
 		var none *secure.Identity
-		local, err := none.ListenLocal(first.Addr().String(), secure.LocalHost{}, slog.New(slog.DiscardHandler))
+		local, err := none.ListenLocal(first.Addr().String(), transport.LocalHost{}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
 		go web.Serve(local)
 		peer.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-			return none.DialLocal(ctx, addr, secure.LocalHost{})
+			return none.DialLocal(ctx, addr, transport.LocalHost{})
 		}
 	}
 	go web.Serve(first)

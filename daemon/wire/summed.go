@@ -9,9 +9,9 @@ import (
 // A disk computes the checksum of the bytes that it reads while it verifies them. Sending that one
 // saves a pass over them, and also covers their time in the host's memory.
 //
-// The checksum returns through the context, because Pieces, PieceReader and ReportSum are released:
-// a second method that returned it would bypass every wrapper that overrides GetPiece. It is a result
-// and no option. If none is reported, or one for other bytes, the server computes it.
+// The checksum returns through the context, because a second method that returned it would bypass every
+// wrapper that overrides GetPiece. It is a result and no option.
+// If none is reported, or one for other bytes, the server computes it.
 
 type knownSumKey struct{}
 

@@ -7,11 +7,12 @@ import (
 	"testing"
 	"time"
 
+	"ashlar/daemon/transport"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
 
-var localHost = wire.LocalHost{Host: 3}
+var localHost = transport.LocalHost{Host: 3}
 
 // echoLocally returns the address of a Unix socket that speaks first, as a gRPC server does.
 func echoLocally(t *testing.T, id *wire.Identity) (addr string) {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/transport"
 	"ashlar/internal/integrationtest"
 	"ashlar/placement/wire"
 )
@@ -60,8 +61,8 @@ func serve(t *testing.T, id *wire.Identity) (addr string) {
 		t.Fatal(err)
 	}
 	rules := wire.Rules{"/put": {wire.RoleStorage}, "/read": {wire.RoleStorage, wire.RoleGateway}}
-	srv := &http.Server{ConnContext: wire.ConnContext, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		state := wire.StateOf(r.Context())
+	srv := &http.Server{ConnContext: transport.ConnContext, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		state := transport.StateOf(r.Context())
 		if err := rules.Check(r.URL.Path, state); err != nil {
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/transport"
 	"ashlar/placement/topology"
 )
 
@@ -46,7 +47,7 @@ type peers struct {
 	sync.Mutex
 	epoch   ashlar.Epoch
 	revoked []topology.Revocation
-	open    map[*secureConn]*x509.Certificate
+	open    map[*transport.TLSConn]*x509.Certificate
 }
 
 // Enforce applies the revocations of a map: it closes the connections of revoked certificates,
@@ -81,14 +82,14 @@ func (p *peers) check(cert *x509.Certificate) error {
 
 // add tracks a connection until it is closed. It checks again, because a map may have
 // arrived during the handshake.
-func (p *peers) add(conn *secureConn, cert *x509.Certificate) error {
+func (p *peers) add(conn *transport.TLSConn, cert *x509.Certificate) error {
 	p.Lock()
 	defer p.Unlock()
 	if err := CheckRevoked(p.revoked, cert); err != nil {
 		return err
 	}
 	if p.open == nil {
-		p.open = map[*secureConn]*x509.Certificate{}
+		p.open = map[*transport.TLSConn]*x509.Certificate{}
 	}
 	p.open[conn] = cert
 	conn.OnClose = func() {

@@ -17,6 +17,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"ashlar/daemon/transport"
 )
 
 // Limits for setting up a connection.
@@ -75,7 +77,7 @@ func (id *Identity) clientConfig(roles []Role) *tls.Config {
 
 // accept does the server's handshake. The state is nil for an unencrypted connection.
 func (id *Identity) accept(raw net.Conn) (conn net.Conn, state *tls.ConnectionState, err error) {
-	_ = raw.SetDeadline(time.Now().Add(handshakeMax)) // on a closed connection the next read fails too
+	_ = raw.SetDeadline(time.Now().Add(transport.HandshakeMax)) // on a closed connection the next read fails too
 	defer func() {
 		if err != nil {
 			raw.Close()
@@ -83,7 +85,7 @@ func (id *Identity) accept(raw net.Conn) (conn net.Conn, state *tls.ConnectionSt
 		}
 		_ = raw.SetDeadline(time.Time{})
 	}()
-	begun, first, err := peek(raw)
+	begun, first, err := transport.Peek(raw)
 	if err != nil {
 		return nil, nil, err // nothing was sent: a probe of the port
 	}
@@ -93,7 +95,7 @@ func (id *Identity) accept(raw net.Conn) (conn net.Conn, state *tls.ConnectionSt
 		}
 		return nil, nil, id.logRejection(raw, errors.New("it does not use TLS, which this service requires: give it a certificate with `ashlar cert token`"))
 	}
-	secure := tlsServer(begun, id.server)
+	secure := transport.TLSServer(begun, id.server)
 	if err := secure.Handshake(); err != nil {
 		return nil, nil, id.logRejection(raw, err)
 	}
@@ -109,7 +111,7 @@ func (id *Identity) accept(raw net.Conn) (conn net.Conn, state *tls.ConnectionSt
 func (id *Identity) logRejection(conn net.Conn, err error) error {
 	id.mu.Lock()
 	now := id.now()
-	say := now.Sub(id.mu.told) >= rejectionLogEvery
+	say := now.Sub(id.mu.told) >= transport.RejectionLogEvery
 	if say {
 		id.mu.told = now
 	}
@@ -122,8 +124,8 @@ func (id *Identity) logRejection(conn net.Conn, err error) error {
 
 // begin does the client's handshake on a raw connection to addr, which it then owns.
 func (id *Identity) begin(ctx context.Context, raw net.Conn, addr string, config *tls.Config) (net.Conn, *tls.ConnectionState, error) {
-	secure := tlsClient(raw, config)
-	ctx, cancel := context.WithTimeout(ctx, handshakeMax)
+	secure := transport.TLSClient(raw, config)
+	ctx, cancel := context.WithTimeout(ctx, transport.HandshakeMax)
 	defer cancel()
 	err := secure.HandshakeContext(ctx)
 	if err == nil {
@@ -166,7 +168,7 @@ func quicklyLost(_, _ string, c syscall.RawConn) error {
 
 // Client does the handshake with a server of one of the roles. It takes ownership of the raw connection.
 func (id *Identity) Client(ctx context.Context, raw net.Conn, addr string, roles ...Role) (net.Conn, error) {
-	if _, local := raw.(*LocalConn); local || id == nil {
+	if _, local := raw.(*transport.LocalConn); local || id == nil {
 		return raw, nil
 	}
 	conn, _, err := id.begin(ctx, raw, addr, id.clientConfig(roles))
@@ -210,8 +212,8 @@ func info(state *tls.ConnectionState) credentials.AuthInfo {
 }
 
 func (g *grpcTLS) ClientHandshake(ctx context.Context, addr string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if c, ok := raw.(*LocalConn); ok {
-		return c, info(c.local.State()), nil
+	if c, ok := raw.(*transport.LocalConn); ok {
+		return c, info(c.State()), nil
 	}
 	config := g.id.clientConfig(g.roles)
 	if g.renewal {
@@ -222,8 +224,8 @@ func (g *grpcTLS) ClientHandshake(ctx context.Context, addr string, raw net.Conn
 }
 
 func (g *grpcTLS) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if c, ok := raw.(*LocalConn); ok {
-		return c, info(c.local.State()), nil
+	if c, ok := raw.(*transport.LocalConn); ok {
+		return c, info(c.State()), nil
 	}
 	if g.id == nil {
 		return raw, nil, nil

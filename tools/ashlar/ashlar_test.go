@@ -44,7 +44,7 @@ func TestExitCodes(t *testing.T) {
 		{"status --dir " + dir, exit.Failed, "no dev cluster in " + dir},
 		{"dev kill-disk", exit.Usage, "wants the name of a disk"},
 		{"dev kill-host a b", exit.Usage, "wants the name of a host"},
-		{"dev --profile 4x2", exit.Usage, "want k+m"},
+		{"dev --code 4x2", exit.Usage, "want k+m"},
 		{"dev --disk-size many", exit.Usage, "want a number and a unit"},
 		{"dev --zones 1 --hosts 1 --disks 2 --dir " + dir + "/x", exit.Failed, "4+2 needs 6 disks"},
 		{"dev --members 4 --dir " + dir + "/x", exit.Failed, "1, 3, 5 or 7"},
@@ -55,9 +55,9 @@ func TestExitCodes(t *testing.T) {
 		{"trace --slow never", exit.Usage, "--slow"},
 		{"trace photos", exit.Failed, "unknown command"},
 		{"trace --dir " + dir, exit.Failed, "no dev cluster in " + dir},
-		{"trace --gateway http://127.0.0.1:1", exit.Usage, "no keys"},
-		{"trace --gateway http://127.0.0.1:1 --access-key k --secret-key s", exit.Failed, "is the gateway running?"},
-		{"trace --gateway g1:9000 --access-key k --secret-key s", exit.Failed, "want http://HOST:PORT"},
+		{"trace --endpoint http://127.0.0.1:1", exit.Usage, "no keys"},
+		{"trace --endpoint http://127.0.0.1:1 --access-key k --secret-key s", exit.Failed, "is the gateway running?"},
+		{"trace --endpoint g1:9000 --access-key k --secret-key s", exit.Failed, "want http://HOST:PORT"},
 	} {
 		t.Run(c.args, func(t *testing.T) {
 			for _, name := range []string{"ASHLAR_ACCESS_KEY", "ASHLAR_SECRET_KEY", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "ASHLAR_GATEWAYS"} {

@@ -27,7 +27,6 @@ func TestConsentHasOneForm(t *testing.T) {
 	)
 	eachFlag(func(cmd *cobra.Command, f *pflag.Flag) {
 		switch {
-		case f.Hidden:
 		case f.Name == "ignore-incomplete": // it only chooses what --check reports
 		case f.Name == yes.Name || strings.Contains(f.Usage, "not ask"):
 			if f.Name != yes.Name || f.Shorthand != yes.Shorthand || f.Usage != yes.Usage {
@@ -76,11 +75,8 @@ func messages(t *testing.T) map[string]string {
 }
 
 func TestAdviceNamesCurrentConsentFlags(t *testing.T) {
-	visible, former := map[string]bool{}, map[string]bool{}
-	eachFlag(func(_ *cobra.Command, f *pflag.Flag) {
-		visible[f.Name] = visible[f.Name] || !f.Hidden
-		former[f.Name] = former[f.Name] || f.Hidden && strings.HasPrefix(currentName(f), "accept-")
-	})
+	current := map[string]bool{}
+	eachFlag(func(_ *cobra.Command, f *pflag.Flag) { current[f.Name] = true })
 	flag := regexp.MustCompile(`--([a-z]+(-[a-z]+)*)(-RISK)?`)
 	otherProgram := regexp.MustCompile("`(mc|aws|kubectl|rm|blkdiscard) [^`]*`")
 	manual := pages(t)
@@ -90,8 +86,7 @@ func TestAdviceNamesCurrentConsentFlags(t *testing.T) {
 		for path, text := range texts {
 			for _, m := range flag.FindAllStringSubmatch(otherProgram.ReplaceAllString(text, ""), -1) {
 				name := m[1]
-				givesConsent := former[name] || strings.HasPrefix(name, "accept-")
-				if givesConsent && !visible[name] && m[0] != "--accept-RISK" {
+				if strings.HasPrefix(name, "accept-") && !current[name] && m[0] != "--accept-RISK" {
 					t.Errorf("%s advises --%s, which no command's help has", path, name)
 				}
 			}
@@ -99,29 +94,21 @@ func TestAdviceNamesCurrentConsentFlags(t *testing.T) {
 	}
 }
 
-// TestOldFlagsSetTheNewOnes checks the values. These commands also look at which flags were given.
-func TestOldConsentFlagsPassTheSameChecks(t *testing.T) {
-	for _, name := range []string{"--erase", "--accept-erasure"} {
-		cmd, args, err := root().Find([]string{"setup", name, "server1-bf099113"})
-		if err != nil || cmd.ParseFlags(args) != nil {
-			t.Fatalf("setup %s is not read: %v", name, err)
-		}
-		for _, with := range []string{"", "--start-over", "--recover"} {
-			if err := checkSetupFlags(cmd, with == "--recover", with == "--start-over"); (err != nil) != (with == "--recover") {
-				t.Errorf("setup %s %s: %v", name, with, err)
-			}
+func TestConsentFlagsWithoutEffectAreRejected(t *testing.T) {
+	cmd, args, err := root().Find([]string{"setup", "--accept-erasure", "server1-bf099113"})
+	if err != nil || cmd.ParseFlags(args) != nil {
+		t.Fatalf("the command line is not read: %v", err)
+	}
+	for _, with := range []string{"", "--start-over", "--recover"} {
+		if err := checkSetupFlags(cmd, with == "--recover", with == "--start-over"); (err != nil) != (with == "--recover") {
+			t.Errorf("setup --accept-erasure %s: %v", with, err)
 		}
 	}
 	endpoint := "http://" + heldPort(t)
-	for _, r := range renamedFlags {
-		if r.commands != "import" {
-			continue
-		}
-		for _, name := range []string{r.old, r.name} {
-			out, code := ashlarRun(t, "import", "--endpoint", endpoint, "--undo", "last", "--"+name+"=1")
-			if code != exit.Usage || !strings.Contains(out, "leave out --"+name) {
-				t.Errorf("import --undo with --%s: exit code %d, %s", name, code, out)
-			}
+	for _, name := range []string{"--accept-source-change", "--accept-difference", "--accept-removals", "--accept-etag-mismatch"} {
+		out, code := ashlarRun(t, "import", "--endpoint", endpoint, "--undo", "last", name+"=1")
+		if code != exit.Usage || !strings.Contains(out, "leave out "+name) {
+			t.Errorf("import --undo with %s: exit code %d, %s", name, code, out)
 		}
 	}
 }

@@ -45,9 +45,6 @@ func TestOneFlagNameHasOneMeaning(t *testing.T) {
 	first := map[string]*pflag.Flag{}
 	differs := map[string]bool{}
 	eachFlag(func(cmd *cobra.Command, f *pflag.Flag) {
-		if f.Hidden {
-			return
-		}
 		if first[f.Name] == nil {
 			first[f.Name] = f
 		}
@@ -92,7 +89,7 @@ func TestDurationsAndSizesHaveTheSameForms(t *testing.T) {
 		t.Errorf("only %d flags were checked", checked)
 	}
 	for line, want := range map[string]string{
-		"trace --for 2w": "336h0m0s", "cluster token --life 1d": "24h0m0s", "bench s3 put --size 1.5K": "1536", "bench s3 put --size 0B": "0",
+		"trace --for 2w": "336h0m0s", "cert token --life 1d": "24h0m0s", "bench s3 put --size 1.5K": "1536", "bench s3 put --size 0B": "0",
 		"bench segment --size 1K,1MB": "[1024,1000000]", "find --max-size 500MB": "500000000",
 	} {
 		cmd, args, err := root().Find(strings.Fields(line))
@@ -119,40 +116,6 @@ func TestZeroRemovesASizeLimit(t *testing.T) {
 			if f.Value.Set(bad) == nil {
 				t.Errorf("%s %q is accepted", line, bad)
 			}
-		}
-	}
-}
-
-func TestOldFlagsSetTheNewOnes(t *testing.T) {
-	values := map[string]string{"bool": "true", "code": "5+3", "duration": "7h0m0s"}
-	for _, r := range renamedFlags {
-		for path := range strings.SplitSeq(r.commands, ", ") {
-			cmd, _, err := root().Find(strings.Fields(path))
-			if err != nil || cmd.CommandPath() != "ashlar "+path {
-				t.Fatalf("there is no command %s: %v", path, err)
-			}
-			value := values[cmd.Flag(r.name).Value.Type()]
-			if value == "" {
-				value = "7"
-			}
-			err = cmd.ParseFlags([]string{"--" + r.old + "=" + value})
-			if got := flagValue(cmd, r.name); err != nil || got != value || !cmd.Flags().Changed(r.name) || !cmd.Flag(r.old).Hidden {
-				t.Errorf("%s --%s=%s makes --%s %q: %v", path, r.old, value, r.name, got, err)
-			}
-		}
-	}
-}
-
-func TestHelpNamesNothingHidden(t *testing.T) {
-	for _, cmd := range allCommands(root()) {
-		help := cmd.Long + "\n" + cmd.Example + "\n" + cmd.Use + "\n" + cmd.Flags().FlagUsages()
-		for _, name := range regexp.MustCompile(`--([a-z][a-z0-9-]*)`).FindAllStringSubmatch(help, -1) {
-			if f := cmd.Flag(name[1]); f != nil && f.Hidden {
-				t.Errorf("the help of %s names %s", cmd.CommandPath(), name[0])
-			}
-		}
-		if old := regexp.MustCompile(`ashlar (cluster|smart|placement (replace|groups))\b`).FindString(help); old != "" {
-			t.Errorf("the help of %s names %s", cmd.CommandPath(), old)
 		}
 	}
 }

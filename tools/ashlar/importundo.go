@@ -97,7 +97,7 @@ var importOnly = strings.Fields(`accept-difference accept-etag-mismatch accept-r
 
 func (o *importFlags) checkUndo(cmd *cobra.Command, args []string) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		if slices.Contains(importOnly, currentName(f)) {
+		if slices.Contains(importOnly, f.Name) {
 			err = fmt.Errorf("--undo brings back a whole run: leave out --%s", f.Name)
 		}
 	})

@@ -73,7 +73,6 @@ func root() *cobra.Command {
 	cmd.AddCommand(classCommand(), settingsCommand(), placementGroupsCommand(), scrubCommand())
 	cmd.AddCommand(accountCommand(), limitCommand(), signOnCommand())
 	cmd.SetVersionTemplate("{{.Version}}\n")
-	keepOldNames(cmd)
 	acceptDurations(cmd)
 	groupByTask(cmd)
 	refuseUnknown(cmd)

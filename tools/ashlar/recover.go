@@ -123,7 +123,7 @@ func prepareRecovery(cmd *cobra.Command, r *local.Recovery) {
 	}
 	r.Command = "ashlar recover"
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if !f.Changed || f.Hidden || f.Name == "dry-run" || f.Name == "json" || f.Name == "accept-data-loss" {
+		if !f.Changed || f.Name == "dry-run" || f.Name == "json" || f.Name == "accept-data-loss" {
 			return
 		}
 		values := []string{flagValue(cmd, f.Name)}

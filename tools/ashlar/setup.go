@@ -152,7 +152,7 @@ installation and makes its disks blank. It does not overwrite the objects' bytes
 // checkSetupFlags rejects flags that would be ignored.
 func checkSetupFlags(cmd *cobra.Command, recovering, startOver bool) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
-		switch name := currentName(f); {
+		switch name := f.Name; {
 		case startOver && name != "start-over" && name != "accept-erasure" && name != "yes":
 			err = fmt.Errorf("--%s has no effect with --start-over: run `ashlar setup` with it afterwards", name)
 		case recovering && (name == "capacity" || name == "accept-erasure" || name == "accept-no-flush"):

@@ -22,7 +22,6 @@ type undeleteFlags struct {
 	to           time.Time
 	into         string
 	accepted     []risk.Risk
-	acceptAll    bool
 	keepUnproven bool
 }
 
@@ -85,7 +84,7 @@ func (o *undeleteFlags) check(cmd *cobra.Command, bucket string) error {
 		c.Until = now // what is written during the run stays
 	}
 	switch {
-	case given("into"), given("keep-unproven"), given(acceptAllRisks), len(o.accepted) > 0:
+	case given("into"), given("keep-unproven"), len(o.accepted) > 0:
 		return errors.New("--into, --keep-unproven and the flags that accept a risk need --to: name the time to return to, such as --to 2h")
 	case c.Since.IsZero():
 		return errors.New("--since is missing: say from when on changes are undone, such as --since 2h, or return to a time with --to")

@@ -36,7 +36,6 @@ var restoreRisks = []struct {
 }
 
 func (o *undeleteFlags) readConsent(cmd *cobra.Command) {
-	o.acceptAll = flagValue(cmd, acceptAllRisks) == "true"
 	for _, r := range restoreRisks {
 		if flagValue(cmd, string(r.risk)) == "true" {
 			o.accepted = append(o.accepted, r.risk)
@@ -70,7 +69,7 @@ func (o *undeleteFlags) restore(cmd *cobra.Command, c *signed.Client) error {
 	var again string // set once the run may have changed something
 	sum, err := undelete.Restore(cmd.Context(), c, undelete.RestoreOptions{
 		Bucket: o.Bucket, Into: o.into, Prefix: o.Changes.Prefix, To: o.to, Until: o.Changes.Until, DryRun: o.DryRun,
-		AcceptRisks: o.acceptAll, Accept: o.accepted, KeepUnproven: o.keepUnproven, Progress: bar,
+		Accept: o.accepted, KeepUnproven: o.keepUnproven, Progress: bar,
 		Planned: func(plan undelete.Summary) error {
 			bar.Clear()
 			report := o.report(cmd, "plan", plan)
@@ -153,9 +152,6 @@ func (o *undeleteFlags) commandLine(cmd *cobra.Command, bucket, into string, to,
 		for _, r := range o.accepted {
 			words = append(words, r.Flag())
 		}
-	}
-	if o.acceptAll && continues {
-		words = append(words, "--"+acceptAllRisks)
 	}
 	if o.DryRun {
 		words = append(words, "--dry-run")

@@ -75,8 +75,7 @@ func TestUndeleteTo(t *testing.T) {
 	send("PUT", "new", nil)
 	run(command+" --to 1h", exit.Rejected, "bucket photos was created only at")
 	run(command+" --to 1h --keep-unproven", exit.Degraded, `skipped "new"`)
-	run(command+" --to 1h --accept-risks --dry-run", exit.Degraded, "Warning: the plan hides 1 object")
-	run(command+" --to 1h --accept-risks --keep-unproven", exit.Degraded, `skipped "new"`)
+	run(command+" --to 1h --accept-younger-bucket --keep-unproven", exit.Degraded, `skipped "new"`)
 	run(command+" --to 1h --accept-unproven-deletes", exit.Rejected, "continue with --accept-younger-bucket")
 	run(command+" --to 1h --accept-unproven-deletes --accept-younger-bucket --dry-run", exit.Degraded, "Warning: the plan hides 1 object")
 	if testing.Short() {

@@ -89,7 +89,7 @@ func TestCertificatesExpireAndAreRevoked(t *testing.T) {
 	devtest.Eventually(t, time.Minute, ask)
 
 	// The command has to renew its own certificate first.
-	revoke := exec.Command(devtest.Program(t), "cluster", "revoke", "--role", "storage", "spare", "--placement", p.Members()[0])
+	revoke := exec.Command(devtest.Program(t), "cert", "revoke", "--role", "storage", "spare", "--placement", p.Members()[0])
 	revoke.Env = append(revoke.Environ(), "ASHLAR_TLS_DIR="+issue(wire.RoleOperator, "admin", then))
 	if out, err := revoke.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -115,7 +115,7 @@ func TestKillAll(t *testing.T) {
 		t.Run(form, func(t *testing.T) {
 			t.Parallel()
 			cfg := clustertest.Config(t)
-			args := []string{"dev", "--json", "--dir", cfg.Dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--disks", "2", "--disk-size", "512MiB"}
+			args := []string{"dev", "--json", "--dir", cfg.Dir, "--s3", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0", "--disks", "2", "--disk-size", "512MiB"}
 			args = append(args, racetest.Scaled(nil, []string{"--hosts", "1", "--members", "1"})...)
 			children := 0
 			if form == "processes" {
@@ -141,7 +141,7 @@ func TestKillAll(t *testing.T) {
 func TestWritesSurviveTheLossOfAllState(t *testing.T) {
 	t.Parallel()
 	cfg := clustertest.Config(t)
-	args := []string{"dev", "--json", "--dir", cfg.Dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--hosts", "1", "--members", "1", "--disks", "2", "--disk-size", "512MiB"}
+	args := []string{"dev", "--json", "--dir", cfg.Dir, "--s3", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0", "--hosts", "1", "--members", "1", "--disks", "2", "--disk-size", "512MiB"}
 	first := startCommand(t, cfg, args)
 	client := clustertest.S3Client(t, first.S3, cfg)
 	clustertest.MakeBucket(t, client)

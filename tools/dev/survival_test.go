@@ -19,8 +19,8 @@ func TestObjectsSurviveALostDiskAndAKill(t *testing.T) {
 	cfg.AccessKey, cfg.SecretKey = "tester", "a secret of the tests"
 	// There are six disks for six pieces, so each stripe loses one.
 	args := []string{
-		"dev", "--json", "--dir", cfg.Dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0",
-		"--hosts", "1", "--members", "1", "--disks", "2", "--disk-size", "512MiB", "--profile", "4+2",
+		"dev", "--json", "--dir", cfg.Dir, "--s3", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0",
+		"--hosts", "1", "--members", "1", "--disks", "2", "--disk-size", "512MiB", "--code", "4+2",
 	}
 	first := startCommand(t, cfg, args)
 	client := clustertest.S3Client(t, first.S3, cfg)

@@ -72,7 +72,7 @@ func (s *side) ashlar(ctx context.Context, form ...string) error {
 		s.traits[reads] = "through its read cache"
 	}
 	args := append([]string{
-		"dev", "--json", "--dir", dir, "--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--zones", "1", "--members", fmt.Sprint(s.Hosts),
+		"dev", "--json", "--dir", dir, "--s3", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0", "--zones", "1", "--members", fmt.Sprint(s.Hosts),
 		"--hosts", fmt.Sprint(s.Hosts), "--disks", fmt.Sprint(s.disksPerHost()), "--disk-size", fmt.Sprint(192/(data+parity), "GiB"),
 		"--code", code, "--setup-defaults", fmt.Sprint("--read-cache=", s.ReadCache), "--console-listen", "",
 	}, form...)

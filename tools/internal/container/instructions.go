@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/transport"
 	"ashlar/placement"
 	"ashlar/placement/client"
 	"ashlar/placement/wire"
@@ -108,7 +109,7 @@ var instructionRules = wire.Rules{standingPath: {wire.RoleOperator}, instruction
 
 // serveInstructions responds with the container's standing, and takes the first instruction for this process.
 func (c *container) serveInstructions(w http.ResponseWriter, r *http.Request) {
-	if err := instructionRules.Check(r.URL.Path, wire.StateOf(r.Context())); err != nil {
+	if err := instructionRules.Check(r.URL.Path, transport.StateOf(r.Context())); err != nil {
 		http.Error(w, err.Error(), http.StatusForbidden)
 		return
 	}

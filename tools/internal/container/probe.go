@@ -14,10 +14,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ashlar"
+	"ashlar/daemon/transport"
 	"ashlar/internal/fairshare"
 	"ashlar/internal/lateaddr"
 	"ashlar/placement/client"
-	"ashlar/placement/wire"
 	"ashlar/tools/internal/cli/ui"
 )
 
@@ -35,7 +35,7 @@ const (
 
 // serveHTTP serves until the services have stopped.
 func (c *container) serveHTTP(ln net.Listener, handler http.HandlerFunc) {
-	server := &http.Server{Handler: handler, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 8 * ashlar.KiB, ConnContext: wire.ConnContext}
+	server := &http.Server{Handler: handler, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 8 * ashlar.KiB, ConnContext: transport.ConnContext}
 	fairshare.Guard(server, probeConnectionsMax)
 	c.servers = append(c.servers, server)
 	go server.Serve(ln) // a failure fails the probes

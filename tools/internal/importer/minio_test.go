@@ -66,7 +66,7 @@ func startMinIO(t *testing.T, dir string) (from, to site, command func(string, .
 	}
 	for _, server := range []*exec.Cmd{
 		command(*minioProgram, "server", "--address", from.address(), "minio"),
-		command(program, "dev", "--dir", "ashlar", "--s3", to.address(), "--admin", freeAddress(t), "--console", "", "--zones", "3", "--hosts", "1", "--disks", "2", "--members", "1", "--disk-size", "2GiB"),
+		command(program, "dev", "--dir", "ashlar", "--s3", to.address(), "--admin-listen", freeAddress(t), "--console-listen", "", "--zones", "3", "--hosts", "1", "--disks", "2", "--members", "1", "--disk-size", "2GiB"),
 	} {
 		must(t, server.Start())
 		t.Cleanup(func() { _, _ = server.Process.Signal(os.Interrupt), server.Wait() })

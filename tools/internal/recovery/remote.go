@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/daemon/transport"
 	"ashlar/daemon/wire"
 	secure "ashlar/placement/wire"
 	"ashlar/tools/internal/recovery/journalread"
@@ -75,9 +76,9 @@ func Serve(ctx context.Context, ln net.Listener, identity *secure.Identity, disk
 			parts[partName(d.ID, id)] = d.partsOf(id)
 		}
 	}
-	server := &http.Server{ConnContext: secure.ConnContext, ReadHeaderTimeout: callMax, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := &http.Server{ConnContext: transport.ConnContext, ReadHeaderTimeout: callMax, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		at, known := places[r.URL.Path]
-		switch err := serveRules.Check("recover", secure.StateOf(r.Context())); {
+		switch err := serveRules.Check("recover", transport.StateOf(r.Context())); {
 		case err != nil:
 			http.Error(w, err.Error(), http.StatusForbidden)
 		case r.URL.Path == disksPath:

@@ -282,7 +282,7 @@ func (w *world) migrate() {
 		export := w.from.export(&w.identities)
 		args := []string{"--iam", export}
 		if run == runs {
-			args = append(args, "--final", "--allow-removals", "1000")
+			args = append(args, "--final", "--accept-removals", "1000")
 			if w.beforeFinal != nil {
 				w.beforeFinal()
 			}
@@ -312,7 +312,7 @@ func (w *world) importAsPredicted(mustSucceed bool, args []string) {
 	dry := predict()
 	for round := 0; len(dry.stops()) > 0 && round < 3; round++ { // the source is always the right one
 		for _, stop := range dry.stops() {
-			args, w.accepted = append(args, "--accept", stop.Accept), append(w.accepted, stop)
+			args, w.accepted = append(args, "--accept-source-change", stop.Accept), append(w.accepted, stop)
 		}
 		dry = predict()
 	}

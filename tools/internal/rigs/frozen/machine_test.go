@@ -43,6 +43,8 @@ type machine struct {
 	// dir has the content of an archive.
 	dir     string
 	running map[string]*subprocess.Process
+	// formerFlags says that the program is of version 6 or earlier.
+	formerFlags bool
 }
 
 // onMachine repeats the test in new namespaces, and calls f there.
@@ -108,7 +110,13 @@ func (m *machine) remove(patterns ...string) {
 	}
 }
 
+// todaysFlags translates the command lines of the recipes and manifests, which versions 1 to 6 must understand.
+var todaysFlags = strings.NewReplacer(" --admin 127.0.0.1:0", " --admin-listen 127.0.0.1:0", " --start --keep ", " --start --keep-for ", " --objects ", " --max-objects ")
+
 func (m *machine) command(ctx context.Context, line string) *exec.Cmd {
+	if !m.formerFlags {
+		line = todaysFlags.Replace(line)
+	}
 	cmd := exec.CommandContext(ctx, "/usr/bin/ashlar", strings.Fields(line)...)
 	cmd.Dir, cmd.Env = "/", slices.Concat(m.Env, []string{"PATH=/usr/bin", "GOMAXPROCS=1"})
 	cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: m.root}

@@ -61,6 +61,7 @@ func (r recipe) write(m *machine) {
 	w := &writer{machine: m}
 	_, err := fmt.Sscanf(r.name, "%d-", &w.Version)
 	must(m.T, err)
+	w.formerFlags = w.Version <= 6
 	if have := string(w.run("version")); w.Version >= 4 && !strings.HasPrefix(have, fmt.Sprintf("ashlar %d.", w.Version)) {
 		w.Fatalf("%s cannot be written by %s", r.name, have)
 	}

@@ -61,7 +61,7 @@ func TestOneServerGrows(t *testing.T) {
 		c.run("class", "set", "STANDARD", "--code", code)
 		c.run("class", "create", "FAST", "--code", "1+2")
 	}
-	c.run("shard", "add", "--to", "6", "--wait")
+	c.run("shard", "add", "--total", "6", "--wait")
 	if !strings.Contains(c.applyPlans(), "to class STANDARD ("+code) {
 		t.Error("no plan rewrites anything")
 	}

@@ -152,7 +152,7 @@ func TestEachLossNeedsItsOwnConsent(t *testing.T) {
 	run := func(args ...string) *process {
 		return start(t, append([]string{"recover", "--dir", cfg.Dir, "--keyring", wrong}, args...)...)
 	}
-	run("--cluster", "z").ends(t, 1, "no disk belongs to a cluster")
+	run("--cluster-id", "z").ends(t, 1, "no disk belongs to a cluster")
 	rename := func(paths []string, from, to string) {
 		for _, path := range paths {
 			must(t, os.Rename(path+from, path+to))

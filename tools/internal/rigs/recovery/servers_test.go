@@ -101,7 +101,7 @@ func recoverByTheManual(t *testing.T, cfg dev.Config, was *dev.Processes) recove
 	member := start(t, "placement", "--config", etc(cfg, "p1.toml"))
 	defer member.stop(syscall.SIGTERM)
 	args := []string{"recover", "--json", "--placement", was.Members()[0], "--keyring", etc(cfg, "keyring"), "--work-dir", t.TempDir(),
-		"--disks", strings.Join(cfg.Devices[:cfg.Disks], ",")}
+		"--devices", strings.Join(cfg.Devices[:cfg.Disks], ",")}
 	var serving []*process
 	for _, host := range was.HostNames()[1:] {
 		serve := start(t, "recover", "serve", "--config", etc(cfg, host+".toml"))
@@ -110,7 +110,7 @@ func recoverByTheManual(t *testing.T, cfg dev.Config, was *dev.Processes) recove
 		}
 		_, rest, _ := strings.Cut(serve.output(), " disks at ")
 		addr, _, _ := strings.Cut(rest, ". ")
-		serving, args = append(serving, serve), append(args, "--hosts", addr)
+		serving, args = append(serving, serve), append(args, "--host-addresses", addr)
 	}
 	recovering := startAs(t, dev.OperatorDir(cfg.Dir), args...)
 	if !recovering.prints(t, "systemctl start ashlar-daemon") {

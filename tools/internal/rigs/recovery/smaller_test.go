@@ -151,9 +151,9 @@ func TestQuorumFromOneMemberAndFromTheHosts(t *testing.T) {
 	erase(t, cfg.Dir, "placement")
 	running = members()
 	statusSays(t, p.Members(), "hosts of an existing cluster are running: run `ashlar recover quorum`")
-	start(t, "recover", "--placement", strings.Join(p.Members(), ","), "--disks", cfg.Dir+"/hosts/a1/*.disk", "--work-dir", t.TempDir(),
+	start(t, "recover", "--placement", strings.Join(p.Members(), ","), "--devices", cfg.Dir+"/hosts/a1/*.disk", "--work-dir", t.TempDir(),
 		"--keyring", etc(cfg, "keyring")).ends(t, 3, "daemons are still running")
-	start(t, "recover", "quorum", "--placement", strings.Join(p.Members(), ","), "--hosts", p.Map().Hosts[0].RPC).ends(t, 0, "Risk:")
+	start(t, "recover", "quorum", "--placement", strings.Join(p.Members(), ","), "--host-addresses", p.Map().Hosts[0].RPC).ends(t, 0, "Risk:")
 	statusSays(t, p.Members(), "HEALTHY")
 	must(t, h.step(t.Context(), c, firstSteps))
 	for _, service := range slices.Concat(running, []*process{host, gateway}) {
@@ -162,7 +162,7 @@ func TestQuorumFromOneMemberAndFromTheHosts(t *testing.T) {
 
 	erase(t, cfg.Dir, "placement")
 	running = members()
-	start(t, "recover", "quorum", "--placement", strings.Join(p.Members(), ","), "--from-disks", "--disks", cfg.Dir+"/hosts/a1/*.disk",
+	start(t, "recover", "quorum", "--placement", strings.Join(p.Members(), ","), "--from-disks", "--devices", cfg.Dir+"/hosts/a1/*.disk",
 		"--keyring", etc(cfg, "keyring")).ends(t, 0, "Risk:")
 	for _, m := range running {
 		m.stop(syscall.SIGTERM)

@@ -57,7 +57,7 @@ func newCluster(t *testing.T, older string, flags ...string) *cluster {
 	defer cancel()
 	cmd := c.command(ctx, older, "dev", "--processes", "--json", "--dir", c.cfg.Dir, "--tls-inside", "--kms-keys", "k1", "--out-after", "1h",
 		"--zones", "3", "--hosts", "1", "--disks", "2", "--disk-size", "1GiB", "--members", "3", "--gateways", "1",
-		"--s3", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--console", "")
+		"--s3", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0", "--console-listen", "")
 	cmd.Args, cmd.Stderr = append(cmd.Args, flags...), t.Output()
 	forming, err := subprocess.Start(cmd, subprocess.Options{ReadyLine: true})
 	must(t, err)

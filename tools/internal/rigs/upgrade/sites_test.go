@@ -54,7 +54,7 @@ func (s *site) start(program string) {
 	s.stop()
 	cmd := s.command(context.Background(), program, "dev", "--json", "--dir", s.cfg.Dir, "--kms-keys", "k1", "--replicate-to", s.peer,
 		"--zones", "3", "--hosts", "1", "--disks", "2", "--disk-size", "1GiB", "--members", "1", "--gateways", "1",
-		"--s3", s.address, "--admin", "127.0.0.1:0", "--console", "")
+		"--s3", s.address, "--admin-listen", "127.0.0.1:0", "--console-listen", "")
 	cmd.Stderr = s.t.Output()
 	process, err := subprocess.Start(cmd, subprocess.Options{ReadyLine: true})
 	must(s.t, err)
@@ -243,7 +243,7 @@ func pairReleases(t *testing.T, ofEast, ofWest string) {
 	c.change(west)
 	west.stop()
 	east.start(ofEast)
-	east.run("site promote --force")
+	east.run("site promote --accept-missing-writes")
 	west.start(ofWest)
 	complete()
 	must(t, c.compare(east))
