@@ -112,11 +112,9 @@ func (h *Host) newCensus() *census.Census {
 		}
 		cfg.Kept = h.keepsPiece
 	}
-	if rows, ok := h.checker.(lister); ok {
-		cfg.Rows, cfg.Refers = rows.Extents, lookupIn(h.checker)
-		if list, ok := rows.(partitionLister); ok {
-			cfg.Partitions, cfg.PartitionRows = list.ListPartitions, list.ListedExtents
-		}
+	if rows := h.checker; rows != nil {
+		cfg.Rows, cfg.Refers = rows.Extents, lookupIn(rows)
+		cfg.Partitions, cfg.PartitionRows = rows.ListPartitions, rows.ListedExtents
 		cfg.Self = func() ashlar.HostID { return h.id }
 		cfg.TempDir, cfg.TempSpace = h.cfg.Dir, h.tempSpace
 		cfg.Orphans = h.lookForOrphans

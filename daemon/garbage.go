@@ -65,7 +65,7 @@ func (h *Host) mayFree(ctx context.Context, bucket ashlar.BucketID, key string) 
 	return h.mayFreeBy(ctx, h.referee, bucket, key)
 }
 
-func (h *Host) mayFreeBy(ctx context.Context, referee trash.Referee, bucket ashlar.BucketID, key string) error {
+func (h *Host) mayFreeBy(ctx context.Context, referee References, bucket ashlar.BucketID, key string) error {
 	return h.keepUnless(ctx, referee, bucket, key, func(extents []ashlar.Extent) bool {
 		d := h.depth(someIndexed)
 		return survives(ctx, h.place.Map(), h.registry.Pieces, bucket, key, extents, d)
@@ -93,12 +93,11 @@ func (h *Host) allSurvive(run, ctx context.Context, bucket ashlar.BucketID, key 
 // clearsTrash reports whether some entries of one key may be freed, at a cost that does not depend on the
 // key's history. While a restore is suspected it clears nothing, so that every version is looked up.
 func (h *Host) clearsTrash(run, ctx context.Context, entries []trash.Entry) bool {
-	rows, ok := h.referee.(narrower)
-	if !ok || h.suspectsRestore() {
+	if h.referee == nil || h.suspectsRestore() {
 		return false
 	}
 	m := h.place.Map()
-	extents, ok := rows.VersionsAround(ctx, entries, lastRecovery(m))
+	extents, ok := h.referee.VersionsAround(ctx, entries, lastRecovery(m))
 	return ok && h.allSurvive(run, ctx, entries[0].Bucket, entries[0].Key, extents) &&
 		!h.suspectsRestore() && h.place.Map().Generation == m.Generation
 }
@@ -115,9 +114,8 @@ func lastRecovery(m *topology.Map) time.Time {
 }
 
 // keepUnless fails with Busy unless the extents of the key's versions survive.
-func (h *Host) keepUnless(ctx context.Context, referee trash.Referee, bucket ashlar.BucketID, key string, survive func([]ashlar.Extent) bool) error {
-	rows, ok := referee.(versioner)
-	if !ok || bucket == ashlar.JournalBucket() {
+func (h *Host) keepUnless(ctx context.Context, referee References, bucket ashlar.BucketID, key string, survive func([]ashlar.Extent) bool) error {
+	if referee == nil || bucket == ashlar.JournalBucket() {
 		return nil
 	}
 	kept := ashlar.E("free", key, ashlar.Busy, errKept)
@@ -127,7 +125,7 @@ func (h *Host) keepUnless(ctx context.Context, referee trash.Referee, bucket ash
 		}
 		return nil
 	}
-	extents, err := rows.VersionExtents(ctx, bucket, key)
+	extents, err := referee.VersionExtents(ctx, bucket, key)
 	if err != nil {
 		return err
 	}

@@ -78,9 +78,6 @@ type Options struct {
 	// References reads the rows that refer to stripes. The data check, the orphan search and the
 	// check of the trash before it is freed need it.
 	References func(meta.Store) References
-	// Referee is the former name of References, and is used if that is nil. Its result may have
-	// only some of the methods of References; without Extents the host runs no data check.
-	Referee func(meta.Store) trash.Referee
 	// Status, if set, is told in a line what a start is busy with.
 	Status func(string)
 	// Disks, if set, returns Config.Disks as it is now, so that a disk can be added without a restart. It is
@@ -114,9 +111,9 @@ type Host struct {
 	machine   Machine // a real one has only what guardStores sets
 	id        ashlar.HostID
 	boot      ashlar.BootID
-	rows      meta.Store    // of all shards, wherever they are
-	referee   trash.Referee // nil: there is none
-	checker   trash.Referee // the referee of the data check, which does not wait for the journal
+	rows      meta.Store // of all shards, wherever they are
+	referee   References // nil: there is none
+	checker   References // the referee of the data check, which does not wait for the journal
 	disks     *disks
 	scrub     *scrub.Scrubber
 	roll      *rollcall.Roll
@@ -427,7 +424,7 @@ func (h *Host) join(ctx, run context.Context, cluster ashlar.ClusterID) error {
 	return nil
 }
 
-// Backup implements wire.Backups.
+// Backup implements wire.Shards.
 func (h *Host) Backup(ctx context.Context, req wire.BackupRequest) (wire.BackupReply, error) {
 	if req.Step == wire.BackupMap {
 		b, err := secure.Encode(h.place.Map())

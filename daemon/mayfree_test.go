@@ -13,7 +13,6 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/client"
-	"ashlar/daemon/meta/trash"
 	"ashlar/daemon/wire"
 	placement "ashlar/placement/client"
 	"ashlar/placement/topology"
@@ -39,7 +38,7 @@ func (s *mapServer) RecvMsg(reply any) error {
 
 // oneVersion is metadata in which every key has the same extent.
 type oneVersion struct {
-	trash.Referee
+	References
 	extent ashlar.Extent
 }
 

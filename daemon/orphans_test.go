@@ -29,7 +29,7 @@ var errShardDown = errors.New("the shard has no leader")
 
 // oneRow is metadata in which only write 1 has a row. Some of its calls fail.
 type oneRow struct {
-	lister
+	References
 	lookupErr, nameErr error
 }
 

@@ -15,53 +15,31 @@ import (
 // References knows which metadata rows refer to which stripes. The gateway's store.References is one.
 type References interface {
 	trash.Referee
-	lister
-	walker
-	namer
+	// Extents calls fn for every version and part on some shards. It continues past a shard that
+	// fails, and returns the error at the end.
+	Extents(ctx context.Context, shards []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error
+	// ListPartitions calls fn with an entry for every partition, and ListedExtents is Extents for some entries.
+	ListPartitions(ctx context.Context, fn func(ashlar.ShardID, []byte) error) error
+	ListedExtents(ctx context.Context, entries iter.Seq2[[]byte, error], fn func(ashlar.BucketID, string, []ashlar.Extent) error) error
+	// Owners reads all rows, and returns the owners of those writes that one refers to.
+	Owners(context.Context, map[ashlar.WriteID]bool) (map[ashlar.WriteID]ashlar.Owner, error)
+	// Name returns the name of a bucket, empty if it is gone.
+	Name(context.Context, ashlar.BucketID) (string, error)
+	// VersionExtents returns the extents of all versions of a key. It is linearizable.
+	VersionExtents(context.Context, ashlar.BucketID, string) ([]ashlar.Extent, error)
+	// VersionsAround is VersionExtents for the few versions that can refer to some trash entries of one key,
+	// or can need their pieces. It reports false unless it is certain that nothing refers to an entry.
+	VersionsAround(ctx context.Context, entries []trash.Entry, recovered time.Time) ([]ashlar.Extent, bool)
 }
 
-// A referee from Options.Referee may implement any of these interfaces. Each enables one feature.
-type (
-	lister interface {
-		// Extents calls fn for every version and part on some shards. It continues past a shard that
-		// fails, and returns the error at the end.
-		Extents(ctx context.Context, shards []ashlar.ShardID, fn func(ashlar.BucketID, string, []ashlar.Extent) error) error
-	}
-	partitionLister interface {
-		// ListPartitions calls fn with an entry for every partition, and ListedExtents is Extents for some entries.
-		ListPartitions(ctx context.Context, fn func(ashlar.ShardID, []byte) error) error
-		ListedExtents(ctx context.Context, entries iter.Seq2[[]byte, error], fn func(ashlar.BucketID, string, []ashlar.Extent) error) error
-	}
-	walker interface {
-		// Owners reads all rows, and returns the owners of those writes that one refers to.
-		Owners(context.Context, map[ashlar.WriteID]bool) (map[ashlar.WriteID]ashlar.Owner, error)
-	}
-	namer interface {
-		// Name returns the name of a bucket, empty if it is gone.
-		Name(context.Context, ashlar.BucketID) (string, error)
-	}
-	versioner interface {
-		// VersionExtents returns the extents of all versions of a key. It is linearizable.
-		VersionExtents(context.Context, ashlar.BucketID, string) ([]ashlar.Extent, error)
-	}
-	narrower interface {
-		// VersionsAround is VersionExtents for the few versions that can refer to some trash entries of one key,
-		// or can need their pieces. It reports false unless it is certain that nothing refers to an entry.
-		VersionsAround(ctx context.Context, entries []trash.Entry, recovered time.Time) ([]ashlar.Extent, bool)
-	}
-)
-
 func (h *Host) openReferences(opt Options) {
+	if opt.References == nil {
+		return
+	}
 	// Lost objects must be named although the journal has lost its disks too.
 	unjournaled := meta.Bind(h.rows, meta.Options{Unjournaled: true})
-	if opt.References != nil {
-		h.referee, h.checker = opt.References(h.rows), opt.References(unjournaled)
-	} else if opt.Referee != nil {
-		h.referee, h.checker = opt.Referee(h.rows), opt.Referee(unjournaled)
-	}
-	if w, ok := h.referee.(walker); ok {
-		h.owners = owners.New(w.Owners, h.log)
-	}
+	h.referee, h.checker = opt.References(h.rows), opt.References(unjournaled)
+	h.owners = owners.New(h.referee.Owners, h.log)
 }
 
 // ownerOf returns repair's lookup for the owner of a stripe that has no readable record. Its results are the
@@ -105,7 +83,7 @@ func (h *Host) refers() func(context.Context, ashlar.StripeID, ashlar.Owner) (st
 	return lookupIn(h.referee)
 }
 
-func lookupIn(referee trash.Referee) func(context.Context, ashlar.StripeID, ashlar.Owner) (string, bool, error) {
+func lookupIn(referee References) func(context.Context, ashlar.StripeID, ashlar.Owner) (string, bool, error) {
 	if referee == nil {
 		return nil
 	}
@@ -118,10 +96,8 @@ func lookupIn(referee trash.Referee) func(context.Context, ashlar.StripeID, ashl
 			return "", false, err
 		}
 		bucket := o.Bucket.String()
-		if n, ok := referee.(namer); ok {
-			if name, err := n.Name(ctx, o.Bucket); err == nil && name != "" {
-				bucket = name
-			}
+		if name, err := referee.Name(ctx, o.Bucket); err == nil && name != "" {
+			bucket = name
 		}
 		return bucket + "/" + o.Key, true, nil
 	}

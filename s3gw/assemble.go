@@ -73,7 +73,7 @@ func (c *call) assemblyTarget(r *store.Replica) (func(store.Body) (etag string, 
 
 // abortOrDiscard aborts an upload. If a sender of replicas says that it has chunks, they are freed at once.
 func (c *call) abortOrDiscard(upload string) error {
-	if c.header(replicator.ChunksHeader) != "" && c.s.replicas != nil {
+	if c.header(replicator.ChunksHeader) != "" && c.s.store != nil {
 		allowed, err := c.judge(&right{action: "s3:ReplicateObject", bucket: c.bucket, key: c.key})
 		if allowed && err == nil {
 			return store.DiscardChunks(c.ctx, c.store(), string(c.bucket), string(c.key), upload)

@@ -254,7 +254,7 @@ func TestAuditOfSignInsHasNoSecrets(t *testing.T) {
 	w.send(t, w.request(t, forms[2], testCall{method: "PUT", target: "/denied", key: session.key, secret: session.secret, token: session.token})).wantsNot(t, 200)
 
 	pages := console.New(console.Options{Credentials: w.directory, Operator: iam.RootCanonical(), Audit: w.server.audit,
-		Gateway: &console.Gateway{Handler: w.server.Handler(), Region: testRegion, Writable: true, Quotas: w.server.consoleQuotas()}})
+		Gateway: &console.Gateway{Handler: w.server.Handler(), Region: testRegion, Writable: true, Quotas: auditedQuotas{w.server}}})
 	cookie := ""
 	post := func(target string, form url.Values) {
 		r, response := httptest.NewRequest("POST", target, strings.NewReader(form.Encode())), httptest.NewRecorder()

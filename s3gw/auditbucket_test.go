@@ -384,7 +384,7 @@ func TestQuotasInTheConsoleAndTheAuditLog(t *testing.T) {
 	w.as(t, tenant, "PUT", "/theirs", "").want(t, 200, "")
 	w.as(t, tenant, "PUT", "/theirs?policy", `{"Statement":{"Effect":"Deny","Principal":"*","Action":"*","Resource":"arn:aws:s3:::theirs"}}`).want(t, 204, "")
 	pages := console.New(console.Options{Credentials: w.directory, Operator: iam.RootCanonical(), Audit: w.server.audit, Gateway: &console.Gateway{
-		Handler: w.server.Handler(), Region: testRegion, Writable: true, Quotas: w.server.consoleQuotas(), Authorizer: w.server.Authorizer()}})
+		Handler: w.server.Handler(), Region: testRegion, Writable: true, Quotas: auditedQuotas{w.server}, Authorizer: w.server.Authorizer()}})
 	post := func(target, cookie string, form url.Values) *httptest.ResponseRecorder {
 		r, response := httptest.NewRequest("POST", target, strings.NewReader(form.Encode())), httptest.NewRecorder()
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")

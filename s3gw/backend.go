@@ -12,6 +12,7 @@ import (
 
 // Backend is everything that the gateway asks of the store. It is larger than
 // five methods because S3 is; handlers see only the part that they need.
+// It is a *store.Store, unless a test replaces some of its methods.
 type Backend interface {
 	Buckets
 	Objects
@@ -20,6 +21,7 @@ type Backend interface {
 	Notifications
 	Encrypted
 	Uploads
+	Feeds
 }
 
 // Buckets makes, finds and lists buckets.
@@ -31,6 +33,7 @@ type Buckets interface {
 	BucketUsage(ctx context.Context, name string) (store.Usage, error)
 	BucketReads(ctx context.Context, name string) (store.Reads, error)
 	SetBucketReads(ctx context.Context, name string, r store.Reads) error
+	SetQuota(ctx context.Context, name string, q store.Quota) error
 	SetVersioning(ctx context.Context, name string, v store.Versioning) error
 	// Access returns what decides who may do what; it may be up to two seconds old.
 	Access(ctx context.Context, name string) (store.Access, error)
@@ -109,4 +112,10 @@ type Uploads interface {
 	ListUploads(ctx context.Context, bucket, prefix, delimiter, keyAfter, idAfter string, max int) (uploads []store.Upload, prefixes []string, truncated bool, err error)
 	CompleteUpload(ctx context.Context, bucket, key, uploadID string, parts []store.CompletePart, sum *store.Checksum, cond store.Conditions) (store.Object, error)
 	AbortUpload(ctx context.Context, bucket, key, uploadID string) error
+}
+
+// Feeds records the changes of buckets.
+type Feeds interface {
+	Subscribe(ctx context.Context, bucket string, r store.Reader, fn func(store.Access) ([]byte, error)) error
+	OpenFeed(ctx context.Context, bucket string) (*store.Feed, error)
 }

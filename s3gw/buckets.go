@@ -229,7 +229,7 @@ func deleteBucket(c *call) error {
 		}
 	}
 	remove := c.backend().DeleteBucket
-	if c.header(replicator.SpareUploadsHeader) != "" && c.s.replicas != nil {
+	if c.header(replicator.SpareUploadsHeader) != "" && c.s.store != nil {
 		remove = c.store().DeleteUnusedBucket
 	}
 	if err := remove(c.ctx, string(c.bucket)); err != nil {

@@ -1,7 +1,6 @@
 package s3gw
 
 import (
-	"context"
 	"net/http"
 
 	"ashlar/placement/topology"
@@ -10,26 +9,9 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// Feeds is a Backend that records the changes of buckets. Without one, nothing that is built
-// on the change feed can be switched on.
-type Feeds interface {
-	Subscribe(ctx context.Context, bucket string, r store.Reader, fn func(store.Access) ([]byte, error)) error
-	OpenFeed(ctx context.Context, bucket string) (*store.Feed, error)
-}
-
 // subscribe changes the setting of a reader of the bucket's feed; see store.Subscribe.
-func (c *call) subscribe(r store.Reader, fn func(store.Access) ([]byte, error)) (err error) {
-	if feeds, ok := c.backend().(Feeds); ok {
-		err = feeds.Subscribe(c.ctx, string(c.bucket), r, fn)
-	} else {
-		err = c.backend().ChangeSetting(c.ctx, string(c.bucket), r.Name, func(a store.Access) ([]byte, error) {
-			if value, err := fn(a); value == nil || err != nil {
-				return nil, err
-			}
-			return nil, s3.E(s3.NotImplemented, "The backend of this gateway has no change feed.")
-		})
-	}
-	return withBucketOrNil(err, c.bucket)
+func (c *call) subscribe(r store.Reader, fn func(store.Access) ([]byte, error)) error {
+	return withBucketOrNil(c.backend().Subscribe(c.ctx, string(c.bucket), r, fn), c.bucket)
 }
 
 // unsubscribe is the handler that removes a reader and its setting.
@@ -45,14 +27,12 @@ func unsubscribe(reader string) func(*call) error {
 // feedOf opens the bucket's feed for a reader. If that is not subscribed, it fails with the error code
 // missing.
 func (c *call) feedOf(reader string, missing *s3.Error) (*store.Feed, error) {
-	if feeds := c.s.feeds; feeds != nil {
-		feed, err := feeds.OpenFeed(c.ctx, string(c.bucket))
-		if err != nil {
-			return nil, withBucket(err, c.bucket)
-		}
-		if b := feed.Bucket(); b.Setting(reader) != nil {
-			return feed, nil
-		}
+	feed, err := c.s.backend.OpenFeed(c.ctx, string(c.bucket))
+	if err != nil {
+		return nil, withBucket(err, c.bucket)
+	}
+	if b := feed.Bucket(); b.Setting(reader) != nil {
+		return feed, nil
 	}
 	return nil, missing.With("BucketName", string(c.bucket))
 }

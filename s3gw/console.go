@@ -59,15 +59,7 @@ func (s *Server) forConsole(o *Options, listeners []Door) *console.Gateway {
 	s.traffic = new(console.Traffic)
 	listener := listeners[len(listeners)-1] // the one with TLS, if there is one
 	return &console.Gateway{Handler: s.Handler(), Region: s.region, Writable: o.ConsoleMode == console.ModeReadWrite,
-		URL: o.ConsoleS3URL, Listen: listener.Addr().String(), Secure: listener.TLS != nil, Quotas: s.consoleQuotas(), Traffic: s.traffic, Authorizer: s.Authorizer()}
-}
-
-// consoleQuotas returns nil if the backend has no quotas.
-func (s *Server) consoleQuotas() console.Quotas {
-	if s.quotas == nil {
-		return nil
-	}
-	return auditedQuotas{s}
+		URL: o.ConsoleS3URL, Listen: listener.Addr().String(), Secure: listener.TLS != nil, Quotas: auditedQuotas{s}, Traffic: s.traffic, Authorizer: s.Authorizer()}
 }
 
 // auditedQuotas names the bucket's owner in the audit record, so that the owner's account sees it.
@@ -84,10 +76,7 @@ func (q auditedQuotas) SetAuditedQuota(ctx context.Context, change *audit.Change
 			r.Owner = owner
 		}
 	})
-	if q.s.replicas != nil {
-		return q.s.replicas.With(store.CallOptions{Audit: change}).SetQuota(ctx, name, quota)
-	}
-	return q.s.quotas.SetQuota(ctx, name, quota)
+	return q.s.backendFor(change, nil).SetQuota(ctx, name, quota)
 }
 
 func isLocal(host string) bool {

@@ -108,7 +108,7 @@ func TestInventoryWaitsDuringASuspension(t *testing.T) {
 	w.as(t, root, "PUT", "/reports?policy", `{"Statement":{"Effect":"Allow","Principal":{"Service":"s3.amazonaws.com"},"Action":"s3:PutObject",
 		"Resource":"arn:aws:s3:::reports/*","Condition":{"ArnLike":{"aws:SourceArn":"arn:aws:s3:::bucket"}}}}`).want(t, 204, "")
 	w.as(t, root, "PUT", "/bucket?inventory&id=list", inventoryDocument("reports")).want(t, 204, "")
-	feed, err := w.server.feeds.OpenFeed(t.Context(), "bucket")
+	feed, err := w.server.backend.OpenFeed(t.Context(), "bucket")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +131,7 @@ func TestNothingExpiresDuringASuspension(t *testing.T) {
 	paused := func(ctx context.Context, owner string) (bool, error) { return tenants.isSuspended(ctx, owner) }
 	w, _ := townWithIdleLog(t, store.Options{Day: day, LifecyclePaused: paused})
 	w.runAudit(t)
-	backend := w.server.replicas
+	backend := w.server.store
 	tenants = w.server.tenants
 	root, _ := w.tenant(t, "lab")
 	for bucket, owner := range map[string]credential{"/suspended": root, "/active": rootOfHome} {

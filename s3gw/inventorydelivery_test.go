@@ -43,7 +43,7 @@ func startReporting(t *testing.T) *reporting {
 	r.allow("bucket")
 	r.call("PUT", "/bucket?inventory&id=list", inventoryDocument("reports"))
 	var err error
-	if r.feed, err = r.server.backend.(Feeds).OpenFeed(t.Context(), "bucket"); err != nil {
+	if r.feed, err = r.server.backend.OpenFeed(t.Context(), "bucket"); err != nil {
 		t.Fatal(err)
 	}
 	r.reporter = r.server.inventoryReporter(&Options{Metrics: r.registry})

@@ -209,7 +209,7 @@ func TestAccessLogThatIsRejectedIsAFailingJob(t *testing.T) {
 	for _, want := range []string{"^access-log: lines were dropped.*target bucket", "^access-log: the lines of the bucket bucket cannot be written: .*target bucket"} {
 		g.do(t, testCall{method: "GET", target: "/bucket?acl"}).want(t, 200, "")
 		g.server.accessLog.DeliverAll(t.Context())
-		if got := g.server.failingJob(g.server.replicas); !regexp.MustCompile(want).MatchString(got) {
+		if got := g.server.failingJob(g.server.store); !regexp.MustCompile(want).MatchString(got) {
 			t.Errorf("the gateway reports %q, want %s", got, want)
 		}
 		late.Add(int64(2 * time.Minute))
@@ -227,7 +227,7 @@ func TestADeletedLogTargetIsAProblemOnlyWhileItIsConfigured(t *testing.T) {
 			g.do(t, testCall{method: "DELETE", target: "/bucket"}).want(t, 204, "")
 		}
 		g.server.accessLog.DeliverAll(t.Context())
-		if got := g.server.failingJob(g.server.replicas); (got != "") != configured {
+		if got := g.server.failingJob(g.server.store); (got != "") != configured {
 			t.Errorf("configured %v: the gateway reports %q", configured, got)
 		}
 	}

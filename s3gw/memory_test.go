@@ -668,3 +668,20 @@ func (m *memory) AbortUpload(_ context.Context, bucket, key, id string) error {
 	}
 	return err
 }
+
+// Feeds and quotas are tested over the real store.
+var errNotInMemory = s3.E(s3.NotImplemented, "The double of the store does not have this.")
+
+func (m *memory) SetQuota(context.Context, string, store.Quota) error { return errNotInMemory }
+
+func (m *memory) OpenFeed(context.Context, string) (*store.Feed, error) { return nil, errNotInMemory }
+
+// Subscribe only removes a reader's setting.
+func (m *memory) Subscribe(ctx context.Context, bucket string, r store.Reader, fn func(store.Access) ([]byte, error)) error {
+	return m.ChangeSetting(ctx, bucket, r.Name, func(a store.Access) ([]byte, error) {
+		if value, err := fn(a); value == nil || err != nil {
+			return nil, err
+		}
+		return nil, errNotInMemory
+	})
+}

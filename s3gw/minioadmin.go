@@ -125,8 +125,5 @@ func (c *call) authorizeQuota(bucket s3.Bucket, adminAction string, changes bool
 	if ok, err := c.judge(&right{action: setBucketQuota, bucket: bucket, atMinIO: adminAction}); !ok {
 		return cmp.Or[error](err, s3.E(s3.AccessDenied, "This needs "+setBucketQuota+" or "+adminAction+" in the operator's account."))
 	}
-	if c.s.quotas == nil {
-		return s3.E(s3.NotImplemented, "The backend of this gateway has no quotas.")
-	}
 	return nil
 }

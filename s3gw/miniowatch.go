@@ -17,8 +17,6 @@ func watchBucket(c *call) error {
 		return err
 	case !c.s.minio:
 		return needsMinIO("parameter " + mcwatch.Parameter)
-	case c.s.feeds == nil:
-		return s3.E(s3.NotImplemented, "The backend of this gateway has no change feed.")
 	}
 	if c.s.sites != nil && c.s.sites.Paired() { // a standby cannot start the feed
 		if err := c.s.sites.Admit(c.ctx, sitesync.Access{Write: true}); err != nil {
@@ -26,7 +24,7 @@ func watchBucket(c *call) error {
 		}
 	}
 	return c.respondWithLines(func(out *lines) error {
-		return mcwatch.Follow(c.ctx, c.s.feeds, string(c.bucket), filter, watchLines{out})
+		return mcwatch.Follow(c.ctx, c.backend(), string(c.bucket), filter, watchLines{out})
 	})
 }
 

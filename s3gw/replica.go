@@ -76,7 +76,7 @@ func (c *call) identifyBucket(b *store.Bucket) {
 	c.set(replicator.ImportHeader, replicator.ImportProtocol)
 	c.set(replicator.SourcesHeader, "1")
 	c.set(replicator.DefaultLockHeader, "1")
-	if backend := c.s.replicas; backend != nil {
+	if backend := c.s.store; backend != nil {
 		c.set(replicator.IdentityHeader, backend.Identity(b))
 		c.set(replicator.AssemblesHeader, "1")
 	}

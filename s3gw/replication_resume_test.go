@@ -68,7 +68,7 @@ func TestInterruptedReplica(t *testing.T) {
 				if kind == "deleted" {
 					east.must("DELETE", "/bucket/k?versionId="+version, "")
 				}
-				east.work(replicator.New(east.server.replicas, declare(t, false, west), east.server.log))
+				east.work(replicator.New(east.server.store, declare(t, false, west), east.server.log))
 				east.await(upToDate)
 			}
 			west.until("no upload is left", func() bool { return west.usage().Uploads+west.usage().PartBytes == 0 })
@@ -104,7 +104,7 @@ func (s *replicaSite) usage() store.Usage {
 }
 
 func (s *replicaSite) savedUploads() (n int) {
-	feed, err := s.server.replicas.OpenFeed(s.t.Context(), "bucket")
+	feed, err := s.server.store.OpenFeed(s.t.Context(), "bucket")
 	for slot := 0; err == nil && slot < feed.Slots(); slot++ {
 		if sub, err := feed.Subscription(s.t.Context(), replication.Setting, slot); err == nil {
 			n += strings.Count(string(sub.State), `"Headers"`)

@@ -329,7 +329,7 @@ func TestTwoWayReplicationReportsConflicts(t *testing.T) {
 
 	var found []*replication.Conflict
 	for _, s := range []*replicaSite{east, west} {
-		sites := sitesync.New(sitesync.Config{Store: s.server.replicas})
+		sites := sitesync.New(sitesync.Config{Store: s.server.store})
 		err := sites.Conflicts(t.Context(), func(line replication.SiteLine) error {
 			if c := line.Conflict; c != nil {
 				found = append(found, c)

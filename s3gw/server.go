@@ -285,7 +285,8 @@ type Options struct {
 type Server struct {
 	// backend only reads. Changes go through call.backend, which knows in whose name they are recorded.
 	backend backendReader
-	extras
+	// store is the backend, for replication and for views. It is nil if a test has passed a double.
+	store    *store.Store
 	verifier *sigv4.Verifier
 	now      func() time.Time
 	sleep    func(context.Context, time.Duration) error
@@ -402,11 +403,11 @@ func New(o Options) *Server {
 			s.admin = s.newAdminAPI(&o, users)
 		}
 	}
-	if s.extras = extrasOf(o.Backend); s.replicas != nil {
-		s.remotes, s.replicator = o.Replication, replicator.New(s.replicas, o.Replication, o.Log)
+	if s.store, _ = o.Backend.(*store.Store); s.store != nil {
+		s.remotes, s.replicator = o.Replication, replicator.New(s.store, o.Replication, o.Log)
 		s.replicator.AccountID = s.accountID
 	}
-	s.tenants = newTenancy(users, s.replicas, &o)
+	s.tenants = newTenancy(users, s.store, &o)
 	if o.Rates != nil {
 		s.userRates, s.bucketRates = newLimiter(o.Rates.User, o.Rates.Users), newLimiter(o.Rates.Bucket, o.Rates.Buckets)
 	}

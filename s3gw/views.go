@@ -27,16 +27,17 @@ type backendReader interface {
 	Unlock(ctx context.Context, o *store.Object, customerKey []byte) error
 	Lifecycle(ctx context.Context, bucket string) (*lifecycle.Config, error)
 	Notification(ctx context.Context, bucket string) (*notify.Config, error)
+	OpenFeed(ctx context.Context, bucket string) (*store.Feed, error)
 	ListParts(ctx context.Context, bucket, key, uploadID string, after, max int) (u store.Upload, parts []store.Part, truncated bool, err error)
 	ListUploads(ctx context.Context, bucket, prefix, delimiter, keyAfter, idAfter string, max int) (uploads []store.Upload, prefixes []string, truncated bool, err error)
 }
 
 // backendFor returns the backend for changes in the name of a request. Either argument may be nil.
 func (s *Server) backendFor(change *audit.Change, origin *metadb.Origin) Backend {
-	if s.replicas == nil {
+	if s.store == nil { // a test's double records nothing
 		return s.backend.(Backend)
 	}
-	return s.replicas.With(store.CallOptions{Audit: change, Origin: origin})
+	return s.store.With(store.CallOptions{Audit: change, Origin: origin})
 }
 
 // backend returns the backend for the changes of this request.

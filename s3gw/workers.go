@@ -20,25 +20,6 @@ import (
 	"ashlar/s3gw/store"
 )
 
-// extras is what a Backend can do beyond its interface, which is released and cannot grow. A field
-// is nil if it cannot.
-type extras struct {
-	feeds    Feeds
-	quotas   bucketQuotas
-	replicas *store.Store
-}
-
-type bucketQuotas interface {
-	SetQuota(ctx context.Context, name string, q store.Quota) error
-}
-
-func extrasOf(b Backend) (e extras) {
-	e.feeds, _ = b.(Feeds)
-	e.quotas, _ = b.(bucketQuotas)
-	e.replicas, _ = b.(*store.Store)
-	return e
-}
-
 // openDeliveries connects the packages that send a bucket's data elsewhere without a client's request.
 func (s *Server) openDeliveries() {
 	s.exports = &auditexport.Guard{Store: s.backend, Log: s.audit, Operator: s.operator, IsAuditBucket: s.isAuditBucket}
@@ -46,7 +27,7 @@ func (s *Server) openDeliveries() {
 		s.replicator.MaySend = s.exports.MayReplicate
 	}
 	s.deliveries = &delivery.Service{
-		Store: s.backend, Put: s.putFor, Feeds: s.feeds, Exports: s.exports,
+		Store: s.backend, Put: s.putFor, Feeds: s.backend, Exports: s.exports,
 		Parse: s.parseForDelivery, IsAuditBucket: s.isAuditBucket, AccountID: s.accountID, Tenant: s.tenants.tenant,
 		Region: s.region, HostID: s.hostID, Now: s.now,
 	}

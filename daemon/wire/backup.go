@@ -100,19 +100,11 @@ func PositionOf(reply BackupReply) ReplicaPosition {
 	return p
 }
 
-// Backups is what a host that leads a shard does for a backup. Every Shards
-// that a host or a connection to one offers is one. A step that comes too late
-// is Stale, as is one to a host that does not lead the shard any more.
-type Backups interface {
-	Backup(ctx context.Context, req BackupRequest) (BackupReply, error)
-}
-
 func (s *shardsServer) Backup(ctx context.Context, m *shardspb.BackupRequest) (*shardspb.BackupReply, error) {
-	b, ok := s.shards.(Backups)
-	if !ok || len(m.Token) != len(ashlar.RequestID{}) {
+	if len(m.Token) != len(ashlar.RequestID{}) {
 		return &shardspb.BackupReply{Failure: failureOf(ashlar.E("meta: backup", "", ashlar.Invalid, nil))}, nil
 	}
-	reply, err := b.Backup(ctx, BackupRequest{
+	reply, err := s.shards.Backup(ctx, BackupRequest{
 		Shard: ashlar.ShardID(m.Shard), Token: ashlar.RequestID(m.Token), Step: BackupStep(m.Step),
 		Hold: time.Duration(m.HoldNanos), Start: m.Start,
 	})
@@ -126,7 +118,7 @@ func (s *shardsServer) Backup(ctx context.Context, m *shardspb.BackupRequest) (*
 	return out, nil
 }
 
-// Backup implements Backups.
+// Backup implements Shards.
 func (c *shardsClient) Backup(ctx context.Context, req BackupRequest) (BackupReply, error) {
 	m, err := c.rpc.Backup(ctx, &shardspb.BackupRequest{
 		Shard: uint32(req.Shard), Token: req.Token[:], Step: uint32(req.Step), HoldNanos: int64(req.Hold), Start: req.Start,

@@ -29,6 +29,9 @@ type Shards interface {
 	// Followers is answered by every replica, whoever leads. A host without one
 	// answers *NoReplica.
 	meta.Followers
+	// Backup does one step of a backup. A step that comes too late is Stale, as is one
+	// to a host that does not lead the shard any more.
+	Backup(ctx context.Context, req BackupRequest) (BackupReply, error)
 	// Deliver hands over raft messages between replicas. It does not wait until
 	// they are handled; messages may be lost, repeated and reordered. Neither
 	// side changes a message after the call.

@@ -40,6 +40,10 @@ func (h modelHost) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.T
 	return h.model.Commit(ctx, shard, txn)
 }
 
+func (modelHost) Backup(context.Context, BackupRequest) (BackupReply, error) {
+	return BackupReply{}, ashlar.E("model: backup", "", ashlar.Invalid, nil)
+}
+
 func (modelHost) InstallSnapshot(context.Context, *SnapshotChunk) error { return nil }
 func (modelHost) Deliver(context.Context, *RaftBatch) error             { return nil }
 

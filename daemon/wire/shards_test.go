@@ -48,6 +48,10 @@ func (m *modelShards) ScanAt(ctx context.Context, shard ashlar.ShardID, req meta
 	return page, meta.Seen{Index: at.Index + 1, Age: at.MaxAge + 1}, err
 }
 
+func (m *modelShards) Backup(context.Context, wire.BackupRequest) (wire.BackupReply, error) {
+	return wire.BackupReply{}, ashlar.E("model: backup", "", ashlar.Invalid, nil)
+}
+
 func (m *modelShards) InstallSnapshot(_ context.Context, c *wire.SnapshotChunk) error {
 	if m.fail == nil {
 		m.chunks <- c

@@ -27,14 +27,6 @@ const (
 // choicesMax is how many accounts a page offers in a list. With more, the operator types a name or id.
 const choicesMax = 100
 
-// accountFinder is Identities that can find one of many accounts without reading all.
-type accountFinder interface {
-	FirstAccounts(ctx context.Context, limit int) []*iam.Account
-	FindTenant(ctx context.Context, name string) (*directory.Tenant, error)
-}
-
-var _ accountFinder = (*directory.Directory)(nil)
-
 // accountPage shows a part of what an account has.
 type accountPage[T any] struct {
 	// Accounts has all that the visitor may choose from, unless there are too many.
@@ -89,24 +81,17 @@ func newAccountPage[T any](v *visit, path string) (*accountPage[T], error) {
 // chooseAccount returns the account with an id or name, or without one the operator's. It also returns
 // all accounts, or more than choicesMax of them.
 func (v *visit) chooseAccount(name string) (chosen *iam.Account, choices []*iam.Account, err error) {
-	finder, finds := v.Identities.(accountFinder)
-	if finds {
-		choices = finder.FirstAccounts(v.r.Context(), choicesMax+1)
-	} else {
-		choices = v.Identities.Accounts()
-	}
+	choices = v.Identities.FirstAccounts(v.r.Context(), choicesMax+1)
 	at := slices.IndexFunc(choices, func(a *iam.Account) bool { return a.ID == name || name == "" && a.Canonical == v.Operator })
 	if at >= 0 {
 		return choices[at], choices, nil
 	}
-	if finds {
-		t, err := finder.FindTenant(v.r.Context(), name)
-		if err == nil && t.State != directory.Tenant_DELETED {
-			return t.Account(), choices, nil
-		}
-		if err != nil && !hasCode(err, s3.NoSuchEntity) && !hasCode(err, s3.ValidationError) { // the latter is a configured one
-			return nil, nil, err
-		}
+	t, err := v.Identities.FindTenant(v.r.Context(), name)
+	if err == nil && t.State != directory.Tenant_DELETED {
+		return t.Account(), choices, nil
+	}
+	if err != nil && !hasCode(err, s3.NoSuchEntity) && !hasCode(err, s3.ValidationError) { // the latter is a configured one
+		return nil, nil, err
 	}
 	if at = slices.IndexFunc(choices, func(a *iam.Account) bool { return a.Name == name }); at < 0 {
 		return nil, nil, errNoAccount

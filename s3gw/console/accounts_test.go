@@ -160,7 +160,7 @@ func (odd) ListBuckets(context.Context, string, string, string, int) ([]store.Bu
 func (odd) BucketUsage(context.Context, string) (store.Usage, error) {
 	return store.Usage{}, errors.New(wild)
 }
-func (odd) Accounts() []*iam.Account {
+func (odd) FirstAccounts(context.Context, int) []*iam.Account {
 	return []*iam.Account{{ID: wild, Name: wild, Canonical: home.Canonical}, {ID: "x", Name: wild}}
 }
 func (odd) List(context.Context, *iam.Account, directory.Sort, string, string, int) ([]*directory.Principal, string, error) {

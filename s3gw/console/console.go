@@ -59,7 +59,8 @@ type Buckets interface {
 
 // Identities know the accounts and their users, as a *directory.Directory does.
 type Identities interface {
-	Accounts() []*iam.Account
+	FirstAccounts(ctx context.Context, limit int) []*iam.Account
+	FindTenant(ctx context.Context, name string) (*directory.Tenant, error)
 	List(ctx context.Context, a *iam.Account, sort directory.Sort, prefix, marker string, limit int) (list []*directory.Principal, next string, err error)
 	Keys(ctx context.Context, a *iam.Account, user string) (ids []string, keys []*directory.AccessKey, err error)
 }

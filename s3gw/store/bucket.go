@@ -24,7 +24,7 @@ func bucketOf(b *catalog.Bucket) Bucket {
 		ID: b.ID, Name: b.Name, Owner: rec.Owner, Created: rowconv.FromNS(rec.CreatedNs),
 		Region: rec.Region, Shards: uint8(len(rec.Slots)), Versioning: versionings[rec.Versioning],
 		ObjectLock: rec.Versioning == row.Bucket_LOCKED, DefaultLock: defaultLock(rec.DefaultLock),
-		Encryption: encryption(rec.DefaultEncryption), Quota: Quota(quotas.Of(rec.Quota)),
+		Encryption: encryption(rec.DefaultEncryption), Quota: quotas.Of(rec.Quota),
 	}
 }
 
@@ -238,15 +238,7 @@ func (s *Store) eachShard(ctx context.Context, b *catalog.Bucket, fn func(metadb
 
 // Usage is what a bucket holds: exact sums over its slots. The slots are read
 // one after the other, so a sum may mix moments while writes go on.
-type Usage struct {
-	Objects, Bytes int64
-	// Uploads that are open, and the bytes of parts stored.
-	Uploads, PartBytes int64
-	// Others are older versions and delete markers, and the bytes of the former.
-	Others, OtherBytes int64
-	// SavedBytes is how much less than Bytes and OtherBytes is stored, because of compression.
-	SavedBytes int64
-}
+type Usage = catalog.Usage
 
 // BucketUsage adds up the bucket's counters.
 func (s *Store) BucketUsage(ctx context.Context, name string) (Usage, error) {
@@ -255,5 +247,5 @@ func (s *Store) BucketUsage(ctx context.Context, name string) (Usage, error) {
 		return Usage{}, fail("usage", name, err)
 	}
 	u, err := s.catalog.Usage(ctx, b)
-	return Usage(u), fail("usage", name, err)
+	return u, fail("usage", name, err)
 }

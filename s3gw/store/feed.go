@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"ashlar/s3gw/internal/buckets/catalog"
@@ -76,21 +77,12 @@ func (f *Feed) Reopen(ctx context.Context) (*Feed, error) {
 // Extend returns what a position from before splits and merges is now: both halves continue from the cursor
 // of the slot that they were. If the position lacks changes of a slot that has merged, Read returns
 // ErrCursorGone for all cursors of the result.
-func (f *Feed) Extend(p Position) (now Position) {
-	cursors := make([]changefeed.Cursor, len(p))
-	for i, c := range p {
-		cursors[i] = changefeed.Cursor(c)
-	}
-	for _, c := range f.internal().Translate(cursors) {
-		now = append(now, Cursor(c))
-	}
-	return now
-}
+func (f *Feed) Extend(p Position) Position { return f.internal().Translate(slices.Clone(p)) }
 
 // Head returns the point behind the newest change of a slot. Errors: ErrNoFeed.
 func (f *Feed) Head(ctx context.Context, slot int) (Cursor, error) {
 	head, err := f.internal().Head(ctx, slot)
-	return Cursor(head), err
+	return head, err
 }
 
 // Position returns the heads of all slots: it is behind every change that was acknowledged
@@ -108,7 +100,7 @@ func (f *Feed) Position(ctx context.Context) (p Position, err error) {
 // Read returns up to limit changes of a slot that follow a cursor, none only if there are
 // none. Errors: ErrCursorGone.
 func (f *Feed) Read(ctx context.Context, slot int, after Cursor, limit int) ([]Change, error) {
-	rows, _, err := f.internal().Read(ctx, f.b.Partition(slot), changefeed.Cursor(after), limit)
+	rows, _, err := f.internal().Read(ctx, f.b.Partition(slot), after, limit)
 	changes := make([]Change, len(rows))
 	after.Merges = f.b.Row.Merges.GetCount()
 	for i, m := range rows {
@@ -139,7 +131,7 @@ func (f *Feed) version(key string, m *row.Object, latest bool) *Object {
 // if changes since then were not recorded or are not kept. Errors: ErrNoFeed.
 func (f *Feed) Seek(ctx context.Context, slot int, since time.Time) (at Cursor, complete bool, err error) {
 	found, complete, err := f.internal().Seek(ctx, slot, since)
-	return Cursor(found), complete, err
+	return found, complete, err
 }
 
 // Wake ends Await for the readers of the bucket, on all gateways. Call it after changing a
@@ -153,7 +145,7 @@ type Snapshot struct{ snapshot *changefeed.Snapshot[Object] }
 // Snapshot begins one of the keys that have the prefix and are greater than after.
 func (f *Feed) Snapshot(slot int, at Cursor, prefix, after string) *Snapshot {
 	format := changefeed.Format[Object]{Describe: listed, Key: func(o *Object) string { return o.Key }}
-	return &Snapshot{changefeed.NewSnapshot(f.internal(), format, slot, changefeed.Cursor(at), prefix, after)}
+	return &Snapshot{changefeed.NewSnapshot(f.internal(), format, slot, at, prefix, after)}
 }
 
 // Next returns the next versions, at least one, or io.EOF. Those of one key may come in

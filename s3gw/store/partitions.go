@@ -5,6 +5,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
+	"ashlar/s3gw/internal/buckets/split"
 	"ashlar/s3gw/internal/metadata/storeerr"
 	"ashlar/s3gw/internal/objectdata/striperefs"
 )
@@ -26,30 +27,10 @@ type Partitions struct {
 }
 
 // Partition is a share of a bucket's keys.
-type Partition struct {
-	Number int            `json:"number"`
-	Shard  ashlar.ShardID `json:"shard"`
-	// OneIn says that it has one key in so many of those from From and before To. An empty To is no bound.
-	OneIn int    `json:"one_in"`
-	From  string `json:"from,omitempty"`
-	To    string `json:"to,omitempty"`
-	// Versions counts delete markers too. Error says why they cannot be counted.
-	Versions int64  `json:"versions"`
-	Error    string `json:"error,omitempty"`
-}
+type Partition = split.Partition
 
 // Relocation is a move to one shard, a split onto two, or a merge.
-type Relocation struct {
-	Partition int              `json:"partition"`
-	Shards    []ashlar.ShardID `json:"shards"`
-	// Phase is preparing, copying, switching, cleaning, cancelling or discarding.
-	Phase string `json:"phase"`
-	// Error is that of the last attempt.
-	Error string `json:"error,omitempty"`
-	// Into is set for a merge: the number of the partition that gets the keys. From the phase cleaning on,
-	// Partition is the number that the empty one had.
-	Into *int `json:"into,omitempty"`
-}
+type Relocation = split.Progress
 
 // ErrRelocating says that the partition is being split or moved or, while a service of version 3
 // runs, any of the bucket.
@@ -61,12 +42,9 @@ func (s *Store) Partitions(ctx context.Context, name string) (*Partitions, error
 	if err != nil {
 		return nil, err
 	}
-	out := &Partitions{Bucket: name, AtOnce: list.AtOnce, Merged: list.Merged}
-	for _, p := range list.Partitions {
-		out.Partitions = append(out.Partitions, Partition(p))
-	}
+	out := &Partitions{Bucket: name, Partitions: list.Partitions, AtOnce: list.AtOnce, Merged: list.Merged}
 	for _, p := range list.Running {
-		out.Relocations = append(out.Relocations, new(Relocation(p)))
+		out.Relocations = append(out.Relocations, &p)
 		out.Relocation = out.Relocations[0]
 	}
 	return out, nil

@@ -6,18 +6,12 @@ import (
 	"fmt"
 	"strings"
 
+	"ashlar/s3gw/internal/events/changefeed"
 	"ashlar/s3gw/store/row"
 )
 
 // Cursor is a point in the changes of one slot. The zero Cursor is none of any feed.
-type Cursor struct {
-	// Epoch differs once the feed was stopped and started, or the metadata restored or recovered.
-	Epoch uint64
-	// Seq is the number of the last change before the point; 0 is the start of the feed.
-	Seq uint64
-	// Merges is how many the bucket had had. It tells Feed.Extend how the slots of a Position are numbered.
-	Merges uint64 `json:",omitempty"`
-}
+type Cursor = changefeed.Cursor
 
 // Position is a point in the changes of a bucket: a Cursor for each slot.
 type Position []Cursor

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/events/notifyqueue"
 	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/internal/metadata/keytxn"
 	"ashlar/s3gw/internal/metadata/metadb"
@@ -102,14 +102,7 @@ func (s *Store) tellTest(ctx context.Context, name string, c *notify.Config, rec
 }
 
 // Queue is what waits for a target.
-type Queue struct {
-	Target string
-	// Pending events wait, Lost ones were not kept, ever.
-	Pending, Lost int64
-	// Oldest is when the oldest one happened, of up to 10,000 on each shard; zero: none
-	// waits.
-	Oldest time.Time
-}
+type Queue = notifyqueue.Queue
 
 // Queues returns the queues of all targets that ever had an event, by name.
 func (s *Store) Queues(ctx context.Context) ([]Queue, error) {
@@ -118,11 +111,7 @@ func (s *Store) Queues(ctx context.Context) ([]Queue, error) {
 		return nil, fail("queues", "", err)
 	}
 	all, err := s.queues.List(ctx, len(m.Shards))
-	var list []Queue
-	for _, q := range all {
-		list = append(list, Queue(q))
-	}
-	return list, fail("queues", "", err)
+	return all, fail("queues", "", err)
 }
 
 // Deliver sends an event to a target. nil says that the target has it for good. It must
@@ -140,16 +129,7 @@ func (s *Store) RunQueues(ctx context.Context, targets map[string]Deliver) {
 }
 
 // QueueStats say how the events of a target are doing.
-type QueueStats struct {
-	// Sent by this Store, and Failed attempts of it.
-	Sent, Failed int64
-	// Pending are all that wait, Lost all that were not kept, in the whole cluster, as
-	// of the last look. Whole says that there was one at every shard.
-	Pending, Lost int64
-	Whole         bool
-	// Behind is how old the event was that this Store sent last.
-	Behind time.Duration
-}
+type QueueStats = notifyqueue.Stats
 
 // QueueStats returns those of a target. It may be called at any time.
-func (s *Store) QueueStats(target string) QueueStats { return QueueStats(s.queues.Stats(target)) }
+func (s *Store) QueueStats(target string) QueueStats { return s.queues.Stats(target) }

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	"ashlar/s3gw/internal/buckets/catalog"
+	"ashlar/s3gw/internal/limits/quotas"
 	"ashlar/s3gw/store/row"
 )
 
@@ -19,13 +20,7 @@ import (
 // anew (deal): first every limit is pinned, which lets nothing but deletes pass; then
 // what the slots hold is read, then each gets its limit. A limit is set only in place
 // of one's own pin, so of two who deal at the same time one begins again.
-type Quota struct {
-	// Bytes of all versions and of the parts of uploads.
-	Bytes uint64
-	// Objects counts all versions, delete markers included. A delete is never
-	// refused, so markers may pass the bound.
-	Objects uint64
-}
+type Quota = quotas.Quota
 
 // QuotaMax is the greatest bound.
 const QuotaMax = math.MaxInt64

@@ -22,15 +22,7 @@ func NewReferences(m meta.Store) *References {
 }
 
 // Reference is one row that refers to writes.
-type Reference struct {
-	// What is "current version", "older version" or "part of an upload".
-	What    string
-	Bucket  string // its name
-	Key     string
-	Version string
-	Upload  string
-	Extents []ashlar.Extent
-}
+type Reference = striperefs.Reference
 
 // Refers reports for each extent, of which Write and Part matter, whether a
 // version of the key or a part of an upload refers to it. The trash is not asked.
@@ -53,7 +45,7 @@ func (r *References) VersionsAround(ctx context.Context, entries []trash.Entry, 
 // those parts that are asked for, or all if parts is nil, and then the versions.
 // In a bucket that is gone there are none.
 func (r *References) Each(ctx context.Context, id ashlar.BucketID, key string, parts map[uint32]bool, fn func(Reference)) error {
-	return r.finder.Each(ctx, id, key, parts, func(ref striperefs.Reference) { fn(Reference(ref)) })
+	return r.finder.Each(ctx, id, key, parts, fn)
 }
 
 // Owners walks through the rows of all buckets and returns the owners of those writes

@@ -80,7 +80,7 @@ func (s *Store) putVersion(ctx context.Context, ch *keytxn.Change, r *Replica, m
 
 func (r *Replica) internal() *replicastore.Replica {
 	return &replicastore.Replica{
-		ID: r.ID, Modified: r.Modified, Null: r.Null, ETag: r.ETag, Tags: r.Tags, Lock: r.Lock.internal(), Stamps: replicastore.Stamps(r.Stamps),
+		ID: r.ID, Modified: r.Modified, Null: r.Null, ETag: r.ETag, Tags: r.Tags, Lock: r.Lock.internal(), Stamps: r.Stamps,
 		KeepLonger: r.KeepLonger, Imported: r.Imported, DefaultLock: r.DefaultLock, Source: r.Source, Replaces: r.Replaces, Conditional: r.Conditional,
 	}
 }

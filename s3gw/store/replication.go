@@ -24,7 +24,7 @@ func ParseVersionID(text string) (VersionID, bool) { return row.ParseVersionID(t
 
 // Stamps say when tags, retention and legal hold were last set, in nanoseconds; 0 is with the
 // version itself. They order changes that were made on two sites.
-type Stamps struct{ Tags, Retention, Hold int64 }
+type Stamps = replicastore.Stamps
 
 // Replication is what replication knows of a version.
 type Replication struct {

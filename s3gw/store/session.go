@@ -9,14 +9,7 @@ import (
 )
 
 // Reads is what a bucket allows beside linearizable reads.
-type Reads struct {
-	// Follower: HEAD, GET and listings may be answered by any replica whose state
-	// is at most FollowerAgeMax old and includes what the client's session has seen.
-	Follower bool
-	// Stale: when no such state can be had, as in a partition, the last one that a
-	// replica has is given, with its age.
-	Stale bool
-}
+type Reads = metadb.Reads
 
 // FollowerAgeMax bounds the age of an answer of a follower.
 const FollowerAgeMax = metadb.FollowerAgeMax
@@ -25,10 +18,8 @@ const FollowerAgeMax = metadb.FollowerAgeMax
 // or "none".
 func ParseReads(text string) (r Reads, err error) {
 	parsed, err := metadb.ParseReads(text)
-	return Reads(parsed), err
+	return parsed, err
 }
-
-func (r Reads) String() string { return metadb.Reads(r).String() }
 
 // BucketReads returns what a bucket allows. Errors: ErrNoSuchBucket.
 func (s *Store) BucketReads(ctx context.Context, name string) (Reads, error) {
@@ -36,7 +27,7 @@ func (s *Store) BucketReads(ctx context.Context, name string) (Reads, error) {
 	if err != nil {
 		return Reads{}, fail("reads", name, err)
 	}
-	return Reads(b.Reads()), nil
+	return b.Reads(), nil
 }
 
 // SetBucketReads changes what a bucket allows. Gateways see it within two

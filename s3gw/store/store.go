@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ashlar"
+	"ashlar/s3gw/internal/metadata/keytxn"
 	"ashlar/s3gw/internal/metadata/rowconv"
 	"ashlar/s3gw/internal/metadata/storeerr"
 	"ashlar/s3gw/internal/objectdata/content"
@@ -311,13 +312,7 @@ type VersionsPage struct {
 }
 
 // Deleted says what a DELETE did.
-type Deleted struct {
-	// Version is the delete marker that was made, or the version that was
-	// deleted by its id; empty where the bucket has no versions.
-	Version string
-	// Marker says that Version is a delete marker.
-	Marker bool
-}
+type Deleted = keytxn.Deleted
 
 // Upload is a multipart upload that was started.
 type Upload struct {

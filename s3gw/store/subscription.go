@@ -15,20 +15,13 @@ import (
 var ErrSubscriptionChanged = storeerr.ErrSubscriptionChanged
 
 // Reader is one use of a bucket's feed. The feed is recorded while it has a reader.
-type Reader struct {
-	// Name is that of the bucket's setting, too, that holds the reader's configuration.
-	Name string
-	// A change that the reader is not done with is kept for Keep, unless KeepChanges newer
-	// ones have come in the bucket.
-	Keep        time.Duration
-	KeepChanges uint64
-}
+type Reader = changefeed.Reader
 
 // Subscribe is ChangeSetting of the reader's setting; the reader is subscribed while that is
 // not nil. When it returns, every later write is recorded, whatever gateway it goes through.
 // A reader that was subscribed keeps what it saved.
 func (s *Store) Subscribe(ctx context.Context, name string, r Reader, fn func(Access) ([]byte, error)) error {
-	return s.feeds.ChangeReader(ctx, name, changefeed.Reader(r), func(b *catalog.Bucket) ([]byte, error) { return fn(accessOf(b)) })
+	return s.feeds.ChangeReader(ctx, name, r, func(b *catalog.Bucket) ([]byte, error) { return fn(accessOf(b)) })
 }
 
 // Subscription is what one reader has saved in one slot. It has rows of its own, too, which
@@ -45,7 +38,7 @@ type Subscription struct {
 }
 
 func subscriptionOf(f *Feed, sub *changefeed.Subscription) *Subscription {
-	return &Subscription{Feed: f, Slot: sub.Partition, Done: Cursor(sub.Done), State: sub.State, reader: sub.Reader, version: sub.Version}
+	return &Subscription{Feed: f, Slot: sub.Partition, Done: sub.Done, State: sub.State, reader: sub.Reader, version: sub.Version}
 }
 
 // internal leaves out what Save changes, because Await and IdleInterval may run beside that.
@@ -75,7 +68,7 @@ func (u *Subscription) Save(ctx context.Context, done Cursor, state []byte, puts
 	sub := u.internal()
 	sub.Feed.Service = u.Feed.s.feeds
 	sub.Version = u.version
-	if err := sub.Save(ctx, changefeed.Cursor(done), state, puts, deletes); err != nil {
+	if err := sub.Save(ctx, done, state, puts, deletes); err != nil {
 		return err
 	}
 	u.Done, u.State, u.version = done, state, sub.Version
@@ -97,7 +90,7 @@ func (u *Subscription) IdleInterval(normal time.Duration) time.Duration {
 // has changed, or the limit has passed. It may return early. Waiting costs no request for each
 // slot. Unlike the other methods it may run beside Save.
 func (u *Subscription) Await(ctx context.Context, after Cursor, limit time.Duration) {
-	u.internal().Await(ctx, changefeed.Cursor(after), limit)
+	u.internal().Await(ctx, after, limit)
 }
 
 // Worker does a reader's work in one slot until ctx ends. One that returns is started again

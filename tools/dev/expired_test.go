@@ -70,7 +70,7 @@ func TestCertificatesExpireAndAreRevoked(t *testing.T) {
 	}
 	const wrongRole = "a certificate with the role operator"
 	backup := func() error {
-		_, err := shards.(daemonwire.Backups).Backup(t.Context(), daemonwire.BackupRequest{})
+		_, err := shards.Backup(t.Context(), daemonwire.BackupRequest{})
 		if err == nil {
 			t.Fatal("a storage certificate may make a backup")
 		}

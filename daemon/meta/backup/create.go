@@ -137,14 +137,10 @@ func (t *taking) call(ctx context.Context, host ashlar.HostID, req wire.BackupRe
 	if err != nil {
 		return wire.BackupReply{}, err
 	}
-	b, ok := s.(wire.Backups)
-	if !ok {
-		return wire.BackupReply{}, ashlar.E("backup", "", ashlar.Internal, fmt.Errorf("host %v offers no backups", host))
-	}
 	req.Token = t.token
 	ctx, cancel := context.WithTimeout(ctx, callMax)
 	defer cancel()
-	return b.Backup(ctx, req)
+	return s.Backup(ctx, req)
 }
 
 // freeze asks the replicas of a shard until its leader has frozen it.

@@ -72,8 +72,6 @@ func (p *pin) close() (err error) {
 	return err
 }
 
-var _ wire.Backups = (*Host)(nil)
-
 // Backup does one step of a backup.
 func (h *Host) Backup(ctx context.Context, req wire.BackupRequest) (reply wire.BackupReply, err error) {
 	const op = "meta: backup"

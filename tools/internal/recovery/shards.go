@@ -327,13 +327,9 @@ func (r *Run) ask(ctx context.Context, host ashlar.HostID, req wire.BackupReques
 }
 
 func askHost(ctx context.Context, host wire.Shards, req wire.BackupRequest) (wire.BackupReply, error) {
-	backups, ok := host.(wire.Backups)
-	if !ok {
-		return wire.BackupReply{}, ashlar.E("recover", "", ashlar.Invalid, nil)
-	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	return backups.Backup(ctx, req)
+	return host.Backup(ctx, req)
 }
 
 // recoverShard makes a shard serve again: from its surviving replica, or from rows that it imports into new ones.

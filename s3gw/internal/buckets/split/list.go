@@ -24,27 +24,28 @@ type Listing struct {
 
 // Partition is a share of a bucket's keys.
 type Partition struct {
-	Number int
-	Shard  ashlar.ShardID
+	Number int            `json:"number"`
+	Shard  ashlar.ShardID `json:"shard"`
 	// OneIn says that it has one key in so many of those from From and before To. An empty To is no bound.
-	OneIn int
-	From  string
-	To    string
+	OneIn int    `json:"one_in"`
+	From  string `json:"from,omitempty"`
+	To    string `json:"to,omitempty"`
 	// Versions counts delete markers too. Error says why they cannot be counted.
-	Versions int64
-	Error    string
+	Versions int64  `json:"versions"`
+	Error    string `json:"error,omitempty"`
 }
 
 // Progress says how far a split onto two shards, or a move to one, has come.
 type Progress struct {
-	Partition int
-	Shards    []ashlar.ShardID
+	Partition int              `json:"partition"`
+	Shards    []ashlar.ShardID `json:"shards"`
 	// Phase is preparing, copying, switching, cleaning, cancelling or discarding.
-	Phase string
+	Phase string `json:"phase"`
 	// Error is that of the last attempt.
-	Error string
-	// Into is set for a merge: the number of the partition that gets the keys, on the one shard.
-	Into *int
+	Error string `json:"error,omitempty"`
+	// Into is set for a merge: the number of the partition that gets the keys. From the phase cleaning on,
+	// Partition is the number that the empty one had.
+	Into *int `json:"into,omitempty"`
 }
 
 // List returns the partitions of a bucket. Errors: ErrNoSuchBucket.

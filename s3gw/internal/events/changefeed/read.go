@@ -170,8 +170,8 @@ type Cursor struct {
 	Epoch uint64
 	// Seq is the number of the last change before the point; 0 is the start of the feed.
 	Seq uint64
-	// Merges is how many the bucket had had. It says how the partitions of a position are numbered.
-	Merges uint64
+	// Merges is how many the bucket had had. It tells Feed.Extend how the slots of a Position are numbered.
+	Merges uint64 `json:",omitempty"`
 }
 
 // Identity tells a bucket from every other one, in any cluster. A restore or recovery of the

@@ -123,9 +123,12 @@ func (qs *Queues) sender(target string) *sender {
 
 // Queue is a store.Queue.
 type Queue struct {
-	Target        string
+	Target string
+	// Pending events wait, Lost ones were not kept, ever.
 	Pending, Lost int64
-	Oldest        time.Time
+	// Oldest is when the oldest one happened, of up to 10,000 on each shard; zero: none
+	// waits.
+	Oldest time.Time
 }
 
 // List returns the queues of all targets that ever had an event, by name.

@@ -84,9 +84,14 @@ func (qs *Queues) Sender(target string, deliver func(context.Context, *notify.Ev
 
 // Stats are store.QueueStats.
 type Stats struct {
-	Sent, Failed, Pending, Lost int64
-	Whole                       bool
-	Behind                      time.Duration
+	// Sent by this Store, and Failed attempts of it.
+	Sent, Failed int64
+	// Pending are all that wait, Lost all that were not kept, in the whole cluster, as
+	// of the last look. Whole says that there was one at every shard.
+	Pending, Lost int64
+	Whole         bool
+	// Behind is how old the event was that this Store sent last.
+	Behind time.Duration
 }
 
 // Stats returns those of a target.

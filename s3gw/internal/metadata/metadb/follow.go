@@ -13,7 +13,7 @@ import (
 
 // Reads is what a bucket allows beside linearizable reads.
 type Reads struct {
-	// Follower: HEAD, GET and listings may be served by any replica whose state
+	// Follower: HEAD, GET and listings may be answered by any replica whose state
 	// is at most FollowerAgeMax old and includes what the client's session has seen.
 	Follower bool
 	// Stale: when no such state can be had, as in a partition, the last one that a

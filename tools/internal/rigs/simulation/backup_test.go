@@ -28,7 +28,7 @@ func (b beforeExport) Backup(ctx context.Context, req wire.BackupRequest) (wire.
 	if req.Step == wire.BackupExport && req.Start == nil {
 		b.call()
 	}
-	return b.Shards.(wire.Backups).Backup(ctx, req)
+	return b.Shards.Backup(ctx, req)
 }
 
 func TestBackupOutlivesTheLeader(t *testing.T) {

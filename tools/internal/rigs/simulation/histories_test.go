@@ -152,7 +152,7 @@ func (h *histories) unlistedOn(host ashlar.HostID) ashlar.ReplicaID {
 	shards, err := h.operatorsHosts.Shards(host)
 	var reply wire.BackupReply
 	if err == nil {
-		reply, err = shards.(wire.Backups).Backup(h.ctx, wire.BackupRequest{Step: wire.BackupRetired})
+		reply, err = shards.Backup(h.ctx, wire.BackupRequest{Step: wire.BackupRetired})
 	}
 	if err != nil {
 		h.t.Errorf("host %d: %v", host, err)

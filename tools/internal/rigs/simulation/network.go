@@ -116,7 +116,6 @@ type conn struct {
 var (
 	_ wire.Counter = (*conn)(nil)
 	_ wire.Checker = (*conn)(nil)
-	_ wire.Backups = (*conn)(nil)
 )
 
 func (w *world) dialer(from *process) client.Dialer {

@@ -384,7 +384,7 @@ func TestLeftoverHorizonDoesNotNarrowARollback(t *testing.T) {
 		sawNothing := append(binary.LittleEndian.AppendUint64(nil, uint64(survivor.ID)), "{}"...)
 		host, err := h.operatorsHosts.Shards(survivor.Host)
 		if err == nil {
-			_, err = host.(wire.Backups).Backup(h.ctx, wire.BackupRequest{Step: wire.BackupHorizon, Start: sawNothing})
+			_, err = host.Backup(h.ctx, wire.BackupRequest{Step: wire.BackupHorizon, Start: sawNothing})
 		}
 		if err := errors.Join(err, h.operator.AcceptRollback(h.ctx, 0)); err != nil {
 			t.Error(err)
