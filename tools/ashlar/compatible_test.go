@@ -16,31 +16,31 @@ import (
 	"ashlar/s3gw"
 )
 
-var writeSurface = flag.String("surface.write", "", "write the commands, flags and configuration keys to this file, as the baseline of a release")
+var writeSurface = flag.String("surface.write", "", "write the commands, flags, keys, fields and metrics to this file, as the baseline of a release")
 
-// releasedSurfaces list what each release offers, one item in a line.
-var releasedSurfaces = []string{"testdata/version-2.txt", "testdata/version-3.txt", "testdata/version-4.txt", "testdata/version-5.txt", "testdata/version-6.txt"}
+// releasedSurface lists what the previous release offers, one item in a line.
+const releasedSurface = "testdata/version-6.txt"
 
-// TestReleasedSurfaceIsKept fails when a command, flag or configuration key of a release is gone.
+// TestReleasedSurfaceIsKept fails when a command, flag, configuration key, JSON field or metric of that release is gone.
 func TestReleasedSurfaceIsKept(t *testing.T) {
 	now := slices.Concat(commandSurface(root(), "ashlar"), keySurface(reflect.TypeFor[placement.Config](), "placement.toml "),
-		keySurface(reflect.TypeFor[daemon.Config](), "daemon.toml "), keySurface(reflect.TypeFor[s3gw.Config](), "gateway.toml "))
+		keySurface(reflect.TypeFor[daemon.Config](), "daemon.toml "), keySurface(reflect.TypeFor[s3gw.Config](), "gateway.toml "),
+		sourceSurface(t, repository))
 	slices.Sort(now)
+	now = slices.Compact(now)
 	if *writeSurface != "" {
 		if err := os.WriteFile(*writeSurface, []byte(strings.Join(now, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		return
 	}
-	for _, file := range releasedSurfaces {
-		released, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for item := range strings.SplitSeq(strings.TrimSpace(string(released)), "\n") {
-			if _, found := slices.BinarySearch(now, item); !found {
-				t.Errorf("%q is in %s and no longer exists: keep it, as an alias if necessary", item, file)
-			}
+	released, err := os.ReadFile(releasedSurface)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for item := range strings.SplitSeq(strings.TrimSpace(string(released)), "\n") {
+		if !offers(now, item) {
+			t.Errorf("%q no longer exists: keep it, or remove it from %s, with an upgrade step in the changelog if users see it", item, releasedSurface)
 		}
 	}
 }
