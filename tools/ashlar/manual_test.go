@@ -127,6 +127,9 @@ func allCommands(cmd *cobra.Command) []*cobra.Command {
 	return all
 }
 
+// removedFlag matches the first two cells of a row in the changelog's table of removed names.
+var removedFlag = regexp.MustCompile("(?m)^(\\|[^|]*\\|) `--[a-z-]+` ")
+
 func TestManualCommandsExist(t *testing.T) {
 	cmd, checked := root(), 0
 	for _, wrong := range []string{"stauts", "disk pull b1/d02", "status --verbose", "disk drain b1/d02 --wait --now"} {
@@ -137,6 +140,9 @@ func TestManualCommandsExist(t *testing.T) {
 	for path, page := range pages(t) {
 		if filepath.Base(path) == "commands.md" {
 			continue // its fenced blocks are help texts, where "ashlar" also begins sentences
+		}
+		if filepath.Base(path) == "CHANGELOG.md" {
+			page = removedFlag.ReplaceAllString(page, "$1")
 		}
 		code := fencedCode.FindAllStringSubmatch(page, -1)
 		spans := inlineCode.FindAllStringSubmatch(fencedCode.ReplaceAllString(page, ""), -1)

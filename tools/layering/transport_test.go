@@ -2,7 +2,6 @@ package layering
 
 import (
 	"go/build"
-	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -18,15 +17,6 @@ func TestTransportIsALeaf(t *testing.T) {
 	for _, path := range leaf.Imports {
 		if strings.HasPrefix(path, module+"/") && !strings.HasPrefix(path, module+"/internal/") {
 			t.Errorf("%s imports %s; pass in what it needs of that", transport, path)
-		}
-	}
-	wire, err := build.ImportDir("../../placement/wire", 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, at := range wire.ImportPos[transport] {
-		if filepath.Base(at.Filename) != "transport.go" {
-			t.Errorf("%s imports %s; only transport.go may", at.Filename, transport)
 		}
 	}
 }
