@@ -13,19 +13,21 @@ package textfile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
-	"unicode/utf16"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"ashlar/internal/secrets"
 )
 
-var errNoText = errors.New("this is no text file: save it as UTF-8")
+var errNoText = errors.New("the file is not text, or is UTF-16 without a byte-order mark: save it as UTF-8")
 
 // Read returns the text of a file in UTF-8 without its mark. Lines end with \n or \r\n. The
 // error is fs.ErrPermission also for a credential of another service.
@@ -73,47 +75,16 @@ func Path(path string) (string, error) {
 	return filepath.Join(dir, filepath.Base(name)), nil
 }
 
-func plain(b []byte) ([]byte, error) {
-	var err error
-	switch order := byteOrder(b); {
-	case order != nil:
-		if b, err = fromUTF16(b, order); err != nil {
-			return nil, err
-		}
-	default:
-		b = bytes.TrimPrefix(b, []byte("\uFEFF"))
-	}
-	if bytes.IndexByte(b, 0) >= 0 {
+// plain decodes what has a byte-order mark, and keeps the bytes of anything else. UTF-16 without a mark is
+// rejected for the zero byte in each of its ASCII characters.
+func plain(file []byte) ([]byte, error) {
+	b, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), file)
+	replacement := []byte(string(utf8.RuneError)) // the decoder's result for malformed UTF-16
+	if err != nil || bytes.IndexByte(b, 0) >= 0 || bytes.Contains(b, replacement) && !bytes.Contains(file, replacement) {
 		return nil, errNoText
 	}
 	if !bytes.Contains(b, []byte("\n")) {
 		b = bytes.ReplaceAll(b, []byte("\r"), []byte("\n"))
 	}
 	return b, nil
-}
-
-// byteOrder tells UTF-16 by its byte-order mark, or without one by its first character,
-// which in these files is one of ASCII. It returns nil for anything else.
-func byteOrder(b []byte) binary.ByteOrder {
-	if len(b) < 2 {
-		return nil
-	}
-	switch {
-	case b[0] == 0xFF && b[1] == 0xFE, b[0] != 0 && b[1] == 0:
-		return binary.LittleEndian
-	case b[0] == 0xFE && b[1] == 0xFF, b[0] == 0 && b[1] != 0:
-		return binary.BigEndian
-	}
-	return nil
-}
-
-func fromUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {
-	if len(b)%2 != 0 {
-		return nil, errNoText
-	}
-	units := make([]uint16, 0, len(b)/2)
-	for ; len(b) > 0; b = b[2:] {
-		units = append(units, order.Uint16(b))
-	}
-	return bytes.TrimPrefix([]byte(string(utf16.Decode(units))), []byte("\uFEFF")), nil
 }

@@ -32,16 +32,14 @@ func write(t *testing.T, text string) string {
 func TestASecretIsTheTextThatWasMeant(t *testing.T) {
 	const want = "Pässe/+=9"
 	for name, text := range map[string]string{
-		"as it is":                   want,
-		"LF":                         want + "\n",
-		"CRLF":                       want + "\r\n",
-		"CR":                         want + "\r",
-		"space and an empty line":    " " + want + "\t\n\n",
-		"byte-order mark":            "\uFEFF" + want + "\r\n",
-		"UTF-16LE, as PowerShell >":  inUTF16("\uFEFF"+want+"\r\n", binary.LittleEndian),
-		"UTF-16BE":                   inUTF16("\uFEFF"+want+"\r\n", binary.BigEndian),
-		"UTF-16LE without its mark":  inUTF16(want+"\r\n", binary.LittleEndian),
-		"UTF-16BE without its mark ": inUTF16(want, binary.BigEndian),
+		"as it is":                  want,
+		"LF":                        want + "\n",
+		"CRLF":                      want + "\r\n",
+		"CR":                        want + "\r",
+		"space and an empty line":   " " + want + "\t\n\n",
+		"byte-order mark":           "\uFEFF" + want + "\r\n",
+		"UTF-16LE, as PowerShell >": inUTF16("\uFEFF"+want+"\r\n", binary.LittleEndian),
+		"UTF-16BE":                  inUTF16("\uFEFF"+want+"\r\n", binary.BigEndian),
 	} {
 		if got, err := Secret(write(t, text)); err != nil || got != want {
 			t.Errorf("%s: %q, %v", name, got, err)
@@ -49,12 +47,25 @@ func TestASecretIsTheTextThatWasMeant(t *testing.T) {
 	}
 }
 
+func TestASecretInAnotherEncodingKeepsItsBytes(t *testing.T) {
+	for _, want := range []string{"P\xe4sse", "P\uFFFDsse", "P"} {
+		if got, err := Secret(write(t, want)); err != nil || got != want {
+			t.Errorf("%q: %q, %v", want, got, err)
+		}
+	}
+}
+
 func TestWhatIsNoSecretIsRejected(t *testing.T) {
 	for text, says := range map[string]string{
-		"":              "is empty",
-		"\uFEFF\r\n":    "is empty",
-		"hunter2\x00no": "save it as UTF-8",
-		"\xff\xfeh":     "save it as UTF-8",
+		"":                      "is empty",
+		"\uFEFF\r\n":            "is empty",
+		"hunter2\x00no":         "save it as UTF-8",
+		"\xff\xfeh":             "save it as UTF-8",
+		"\xff\xfeh\x00\x00\xd8": "save it as UTF-8", // half of a surrogate pair
+
+		inUTF16("hunter2\r\n", binary.LittleEndian): "UTF-16 without a byte-order mark",
+		inUTF16("hunter2", binary.BigEndian):        "UTF-16 without a byte-order mark",
+		inUTF16("密码1", binary.LittleEndian):         "UTF-16 without a byte-order mark",
 	} {
 		path := write(t, text)
 		_, err := Secret(path)

@@ -72,15 +72,13 @@ func TestFilesAsEditorsSaveThem(t *testing.T) {
 	}
 	const mark = "\uFEFF"
 	for name, text := range map[string]string{
-		"byte-order mark":           mark + host,
-		"UTF-16LE":                  inUTF16(mark+host, binary.LittleEndian),
-		"UTF-16BE":                  inUTF16(mark+host, binary.BigEndian),
-		"UTF-16LE without its mark": inUTF16(host, binary.LittleEndian),
-		"UTF-16BE without its mark": inUTF16(host, binary.BigEndian),
-		"CRLF":                      strings.ReplaceAll(host, "\n", "\r\n"),
-		"CR":                        strings.ReplaceAll(host, "\n", "\r"),
-		"tabs":                      "\t" + strings.ReplaceAll(strings.ReplaceAll(host, " = ", "\t=\t"), "\n", "\t\n"),
-		"no newline at the end":     strings.TrimSpace(host),
+		"byte-order mark":       mark + host,
+		"UTF-16LE":              inUTF16(mark+host, binary.LittleEndian),
+		"UTF-16BE":              inUTF16(mark+host, binary.BigEndian),
+		"CRLF":                  strings.ReplaceAll(host, "\n", "\r\n"),
+		"CR":                    strings.ReplaceAll(host, "\n", "\r"),
+		"tabs":                  "\t" + strings.ReplaceAll(strings.ReplaceAll(host, " = ", "\t=\t"), "\n", "\t\n"),
+		"no newline at the end": strings.TrimSpace(host),
 	} {
 		var got daemon.Config
 		if _, err := Read(write(t, "daemon.toml", text), &got); err != nil || !reflect.DeepEqual(got, want) {
@@ -256,12 +254,21 @@ func TestWhatHasNoEffectIsSaid(t *testing.T) {
 func TestSecretsAsEditorsSaveThem(t *testing.T) {
 	const long = "correct horse battery staple"
 	for content, says := range map[string]string{
-		"\uFEFF" + long + "\r\n": "", inUTF16(long, binary.LittleEndian): "",
+		"\uFEFF" + long + "\r\n": "", inUTF16("\uFEFF"+long, binary.LittleEndian): "",
 		"\uFEFFhunter2": "less than 16", long + "\n# of the cluster": "several lines",
 	} {
 		_, remarks, err := checkWaived(t, "gateway.toml", "listen = ':1'\nplacement = ['p:1']\nroot-access-key = 'k'\nroot-secret-file = '"+write(t, "secret", content)+"'")
 		if said := strings.Join(remarks, "\n"); err != nil || (said == "") != (says == "") || !strings.Contains(said, says) || strings.Contains(said, "hunter2") {
 			t.Errorf("%q: %q, %v; want %q", content, said, err, says)
+		}
+	}
+}
+
+func TestUTF16WithoutAMarkIsRejected(t *testing.T) {
+	for _, order := range []binary.AppendByteOrder{binary.LittleEndian, binary.BigEndian} {
+		_, err := Read(write(t, "daemon.toml", inUTF16(host, order)), new(daemon.Config))
+		if err == nil || !strings.Contains(err.Error(), "without a byte-order mark") {
+			t.Errorf("%v: %v", order, err)
 		}
 	}
 }
