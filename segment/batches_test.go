@@ -234,37 +234,6 @@ func TestHowLongAFlushWaitsForOtherWriters(t *testing.T) {
 	}
 }
 
-func TestTheCostOfABufferFollowsTheMedian(t *testing.T) {
-	const n = heapBytesMax + 1
-	for name, c := range map[string]struct {
-		bytes         int
-		used, tried   bool
-		cost, perByte float64
-		want          float64
-	}{
-		"the first":      {n, true, false, 0, 5, 5},
-		"slower":         {n, true, false, 16, 100, 17},
-		"no slower":      {n, true, false, 16, 16, 15},
-		"a trial":        {n, true, true, 16, 100, 100},
-		"a new buffer":   {n, false, false, 16, 100, 16},
-		"a short buffer": {n - 1, true, false, 16, 100, 16},
-	} {
-		r := reuse{cost: [2]float64{warm: c.cost}, tried: c.tried}
-		r.filled(&buffer{used: c.used}, c.bytes, time.Duration(c.perByte*float64(c.bytes)))
-		if r.cost[warm] != c.want {
-			t.Errorf("%s: the cost is %v, want %v", name, r.cost[warm], c.want)
-		}
-	}
-	for cost, want := range map[[2]float64]way{{3, 0}: warm, {3, 2}: warm, {3.1, 2}: rested} {
-		if got := (&reuse{cost: cost}).right(); got != want {
-			t.Errorf("costs of %v choose way %d", cost, got)
-		}
-	}
-	if b := new(reuse).buffer(heapBytesMax); b.mapping != nil {
-		t.Error("a short buffer is not on the heap")
-	}
-}
-
 func TestEachVersionOfAKeyGetsABatchOfItsOwn(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		d := newDisk(t)
@@ -350,10 +319,10 @@ func TestASealedSegmentIsNeitherWrittenNorReplayedAgain(t *testing.T) {
 
 // A flight with nothing but a footer gets no buffer. Two users of one buffer would corrupt each other's data.
 func TestAFlightGivesItsBufferBackOnlyOnce(t *testing.T) {
-	f := &flight{buf: getLong(1, 1)}
+	f := &flight{buf: getLong(1)}
 	f.release()
 	f.release()
-	first, second := getLong(1, 1), getLong(1, 1)
+	first, second := getLong(1), getLong(1)
 	putBuffer(first)
 	if first == second {
 		t.Fatal("a buffer is handed out twice")

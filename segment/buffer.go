@@ -28,7 +28,6 @@ const pooledAlign = format.BlockBytesMax
 type buffer struct {
 	bytes   []byte    // of the whole size class, aligned
 	mapping []byte    // in which they lie; nil on the heap and in a slot
-	used    bool      // before, and so its pages are there
 	pool    *slotPool // of a slot
 }
 
@@ -56,7 +55,7 @@ var (
 // getBuffer returns a buffer of at least n bytes with any content.
 func getBuffer(n int) *buffer {
 	if n > heapBytesMax {
-		return getLong(n, 1)
+		return getLong(n)
 	}
 	if n > slotBytesMin {
 		if b := slots.get(); b != nil {
@@ -70,12 +69,11 @@ func getBuffer(n int) *buffer {
 	return &buffer{bytes: aligned(1<<class, pooledAlign)}
 }
 
-// getLong returns a buffer of at least n bytes, more than heapBytesMax: if of is 1, the one
-// that was put last, else the one that has been idle for longest, of at least so many.
-func getLong(n, of int) *buffer {
+// getLong returns a buffer of at least n bytes, more than heapBytesMax.
+func getLong(n int) *buffer {
 	if class := bits.Len(uint(max(n, hugeBytes) - 1)); class <= bufferBitsMax {
 		n = 1 << class
-		if b := takeIdle(class, of); b != nil {
+		if b := takeIdle(class); b != nil {
 			return b
 		}
 	}
@@ -94,22 +92,18 @@ func mapHuge(n int) *buffer {
 	return b
 }
 
-// takeIdle returns nil if so many are not idle.
-func takeIdle(class, of int) *buffer {
+// takeIdle returns the buffer that was put last, or nil if none is idle.
+func takeIdle(class int) *buffer {
 	l := &longBuffers
 	l.Lock()
 	defer l.Unlock()
-	spare := len(l.idle[class]) - of
-	if spare < 0 {
+	last := len(l.idle[class]) - 1
+	if last < 0 {
 		return nil
 	}
-	at := spare
-	if of > 1 {
-		at = 0
-	}
-	b := l.idle[class][at]
-	l.idle[class] = slices.Delete(l.idle[class], at, at+1)
-	l.spare[class] = min(l.spare[class], spare)
+	b := l.idle[class][last]
+	l.idle[class] = slices.Delete(l.idle[class], last, last+1)
+	l.spare[class] = min(l.spare[class], last)
 	return b
 }
 
@@ -117,7 +111,6 @@ func takeIdle(class, of int) *buffer {
 // afterwards.
 func putBuffer(b *buffer) {
 	class := bits.Len(uint(len(b.bytes) - 1))
-	b.used = true
 	switch {
 	case b.pool != nil:
 		b.pool.put(b)

@@ -72,7 +72,7 @@ func TestAnAbandonedReadKeepsItsBuffer(t *testing.T) {
 	d.loseIndex()
 	d.put(1, 1, bytes)
 	drain := func() (all []*buffer) { // the class of such a read
-		for b := takeIdle(21, 1); b != nil; b = takeIdle(21, 1) {
+		for b := takeIdle(21); b != nil; b = takeIdle(21) {
 			all = append(all, b)
 		}
 		return all
@@ -97,7 +97,7 @@ func TestAnAbandonedReadKeepsItsBuffer(t *testing.T) {
 	if err := d.log.ReadAt(ctx, r.Key, make([]byte, bytes), 0); err == nil {
 		t.Fatal("a hanging device answered")
 	}
-	if b := takeIdle(21, 1); b != nil {
+	if b := takeIdle(21); b != nil {
 		t.Error("the device and somebody else have one buffer")
 	}
 	d.dev.Clear()
@@ -105,7 +105,7 @@ func TestAnAbandonedReadKeepsItsBuffer(t *testing.T) {
 		if time.Since(began) > time.Minute {
 			t.Fatal("the buffer is not given back")
 		}
-		if b := takeIdle(21, 1); b != nil {
+		if b := takeIdle(21); b != nil {
 			putBuffer(b)
 			break
 		}

@@ -259,17 +259,12 @@ func TestLongBuffersAreGivenBack(t *testing.T) {
 		if d.log, err = Open(t.Context(), dev, d.opt); err != nil {
 			t.Fatal(err)
 		}
-		r, w := &Record{Data: make([]byte, heapBytesMax)}, d.log.writers[0]
-		putBuffer(getLong(1, 1)) // only the cost of a used buffer counts
-		w.reuse.cost[warm] = 1
+		r := &Record{Data: make([]byte, heapBytesMax)}
 		err = errors.Join(d.log.Append(t.Context(), r), d.log.segmentReader(t.Context(), 0)(make([]byte, heapBytesMax+4096), 0))
 		if _, failed := d.log.compact.read(t.Context(), []row{*d.rowOf(r)}); err != nil || failed != nil {
 			t.Fatal(err, failed)
 		}
 		d.log.Close()
-		if w.reuse.cost[warm] == 1 {
-			t.Error("the writer has not learned what its buffer costs")
-		}
 		longBuffers.Lock()
 		defer longBuffers.Unlock()
 		idle := slices.Concat(longBuffers.idle[:]...)

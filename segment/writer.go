@@ -3,7 +3,6 @@ package segment
 import (
 	"runtime"
 	"sync/atomic"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -60,8 +59,7 @@ type writer struct {
 	upcoming *upcoming // the segment after this one, being opened; nil if none is
 	batch    []*request
 	handing  []*request // found no segment here and go to the shared writer
-	reuse    reuse
-	gathered int64 // the last result of gather
+	gathered int64      // the last result of gather
 }
 
 // flightsMax is the number of batches of one writer that are laid out, written
@@ -381,9 +379,7 @@ func (w *writer) commit(batch []*request) {
 	if total >= longBytes && !w.log.opt.Rotating { // there it waits for its turn, and is one request
 		f.start, f.wait = w.log.series()
 	}
-	began := time.Now()
 	w.encode(f, start)
-	w.reuse.filled(f.buf, total, time.Since(began))
 	w.send(f)
 	w.batches++
 	w.pos = start + int64(total)
