@@ -85,7 +85,7 @@ func compareCommand() *cobra.Command {
 func chooseEngine(name string) (blockdev.Engine, error) {
 	use, why, err := blockdev.Choose(blockdev.Engine(name))
 	if err == nil && why != nil {
-		err = fmt.Errorf("--engine %s: this kernel does not give it: %w", name, why)
+		err = fmt.Errorf("--engine %s is not available: %w", name, why)
 	}
 	return use, err
 }

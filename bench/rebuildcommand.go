@@ -61,7 +61,7 @@ written through once, and removed.`,
 	f.StringVar(&size, "size", "64KiB", "length of a piece")
 	f.IntVar(&o.Percent, "percent", 80, "how full the log is, in percent")
 	f.IntVar(&o.Writers, "writers", 0, "open segments (default one per core)")
-	f.StringVar(&engine, "engine", string(blockdev.EngineAuto), "auto, aio, pread or uring")
+	f.StringVar(&engine, "engine", string(blockdev.EngineAuto), "auto, aio or pread")
 	f.StringVar(&fileSize, "file-size", "1GiB", "size of the scratch file")
 	f.StringVar(&o.IndexDir, "index-dir", "", "`DIR` for the index (default the temporary directory)")
 	return c

@@ -79,7 +79,7 @@ written through once, and removed.`,
 	f.StringSliceVar(&o.Operations, "operation", o.Operations, "append, replace or read; repeatable")
 	f.DurationVar(&o.Duration, "duration", 2*time.Second, "how long each side of each case is measured, in turns")
 	f.IntVar(&o.Writers, "writers", 0, "open segments (default one per core)")
-	f.StringVar(&engine, "engine", string(blockdev.EngineAuto), "auto, aio, pread or uring")
+	f.StringVar(&engine, "engine", string(blockdev.EngineAuto), "auto, aio or pread")
 	f.StringVar(&fileSize, "file-size", "4GiB", "size of the scratch file")
 	f.StringVar(&o.IndexDir, "index-dir", "", "`DIR` for the index (default the temporary directory)")
 	return c

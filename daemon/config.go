@@ -56,8 +56,8 @@ type Config struct {
 	// may change. Each must have been claimed (`ashlar disk claim`): a path that
 	// holds anything else is refused; of the others only the cluster's disks are taken.
 	Disks []string `toml:"disks"`
-	// Engine is how bytes get to the disks: "auto" (also when empty), "aio", "pread" or
-	// "uring"; see blockdev.Engine.
+	// Engine is how bytes get to the disks: "auto" (also when empty), "aio" or
+	// "pread"; see blockdev.Engine.
 	Engine string `toml:"engine"`
 	// Writers is the number of segments that are written at once on each disk. 0
 	// means one on a disk that rotates, which would seek between them; the others share

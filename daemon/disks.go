@@ -150,7 +150,7 @@ func openDisks(ctx context.Context, d *disks) error {
 		return err
 	}
 	if d.engine = use; why != nil {
-		d.log.Warn("this kernel does not give the engine that is configured", "engine", d.cfg.Engine, "instead", use, "error", why)
+		d.log.Warn("the configured I/O engine is not available", "engine", d.cfg.Engine, "instead", use, "error", why)
 	}
 	d.forgetReleased()
 	d.slots = d.startSlots(ctx)

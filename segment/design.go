@@ -15,8 +15,6 @@ package segment
 //     be stuck on another disk. Writes start with RWF_NOWAIT, so that a hung disk does not block the writer.
 //   - All processes share fs.aio-max-nr events. A series of writes uses 32, and a writer at most two series.
 //     Beyond that limit, or where AIO is forbidden, goroutines write the slices.
-//   - io_uring is optional: it needs less CPU for many small reads, but more for each flushed write at a
-//     writer's queue depth of one or two.
 //   - A flush that takes over 1 ms first waits for imminent callers, for up to 1/8 of its duration.
 //   - A full log makes a caller wait for compaction, for half of IOTimeout, and returns Full as soon as
 //     compaction can free nothing. A delete fails only if no segment gains a few blocks by copying, or if

@@ -233,8 +233,8 @@ func TestOnlyTheHelperMayAskDisks(t *testing.T) {
 // filter could take away by accident: those of raw I/O, of Go's runtime, of
 // Pebble and etcd, and those that start blkid.
 var neededCalls = []string{
-	"openat", "flock", "fdatasync", "fsync", "fallocate", "ioctl", "pread64", "pwrite64", "io_uring_setup", "io_uring_enter",
-	"io_uring_register", "mmap", "munmap", "madvise", "mlock", "prlimit64", "sched_getaffinity", "futex", "clone", "clone3", "execve",
+	"openat", "flock", "fdatasync", "fsync", "fallocate", "ioctl", "pread64", "pwrite64", "io_setup", "io_submit",
+	"io_getevents", "mmap", "munmap", "madvise", "mlock", "prlimit64", "sched_getaffinity", "futex", "clone", "clone3", "execve",
 	"wait4", "waitid", "pidfd_open", "pidfd_send_signal", "epoll_pwait", "eventfd2", "accept4", "sendmsg", "setsockopt", "getrandom",
 	"renameat", "rename", "unlinkat", "linkat", "mkdirat", "ftruncate", "statx", "newfstatat", "getdents64", "fcntl", "sync_file_range",
 	"tgkill", "rt_sigaction", "sigaltstack", "nanosleep", "timer_create", "membarrier", "rseq",

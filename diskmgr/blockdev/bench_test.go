@@ -77,10 +77,7 @@ func BenchmarkEngines(b *testing.B) {
 		b.Fatal(err)
 	}
 	path = looptest.Attach(b, path, 4096)
-	for _, engine := range []blockdev.Engine{blockdev.EnginePread, blockdev.EngineAIO, blockdev.EngineUring} {
-		if engine == blockdev.EngineUring {
-			needUring(b)
-		}
+	for _, engine := range []blockdev.Engine{blockdev.EnginePread, blockdev.EngineAIO} {
 		for _, n := range []int{4096, 64 * ashlar.KiB, ashlar.MiB} {
 			for _, depth := range []int{1, 4, 16, 64} {
 				if n*depth > 16*ashlar.MiB {

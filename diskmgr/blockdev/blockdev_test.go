@@ -2,7 +2,6 @@ package blockdev_test
 
 import (
 	"bytes"
-	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -13,7 +12,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -57,10 +55,8 @@ func open(t *testing.T, path string) *blockdev.Device {
 
 // engine is the one that the name of a subtest of onEngines asks for.
 func engine(t *testing.T) blockdev.Engine {
-	for _, e := range []blockdev.Engine{blockdev.EngineUring, blockdev.EngineAIO} {
-		if strings.Contains(t.Name(), "/"+string(e)) {
-			return e
-		}
+	if strings.Contains(t.Name(), "/"+string(blockdev.EngineAIO)) {
+		return blockdev.EngineAIO
 	}
 	return blockdev.EnginePread
 }
@@ -69,17 +65,6 @@ func engine(t *testing.T) blockdev.Engine {
 func onEngines(t *testing.T, test func(t *testing.T)) {
 	t.Run("pread", test)
 	t.Run("aio", test)
-	t.Run("uring", func(t *testing.T) {
-		needUring(t)
-		test(t)
-	})
-}
-
-func needUring(t testing.TB) {
-	t.Helper()
-	if _, why, err := blockdev.Choose(blockdev.EngineUring); why != nil || err != nil {
-		t.Skipf("this kernel gives no io_uring, so that engine is not tested: %v %v", why, err)
-	}
 }
 
 // random returns n aligned random bytes.
@@ -415,82 +400,6 @@ func TestFaultKillsAndRevives(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-	}
-}
-
-func TestPoolIsBoundedAndAligned(t *testing.T) {
-	const count = 4
-	p, err := blockdev.NewPool(64*ashlar.KiB, count)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d := open(t, file(t, true))
-	var out [][]byte
-	for range count {
-		b, err := p.Get(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := d.WriteAt(b, 0); err != nil {
-			t.Fatalf("the device does not take a buffer of the pool: %v", err)
-		}
-		out = append(out, b)
-	}
-	if _, ok := p.TryGet(); ok {
-		t.Fatal("a fifth buffer of four")
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
-	defer cancel()
-	_, err = p.Get(ctx)
-	wantKind(t, err, ashlar.Busy)
-	wantKind(t, p.Close(), ashlar.Busy)
-	for _, b := range out {
-		p.Put(b[:100])
-	}
-	for name, bad := range map[string][]byte{"twice": out[0], "foreign": blockdev.Aligned(4096), "inside": out[1][4096:]} {
-		func() {
-			defer func() {
-				if recover() == nil {
-					t.Errorf("put %s: no panic", name)
-				}
-			}()
-			p.Put(bad)
-		}()
-	}
-	if err := p.Close(); err != nil {
-		t.Fatal(err)
-	}
-	_, err = p.Get(t.Context())
-	wantKind(t, err, ashlar.Unavailable)
-}
-
-func TestPoolNeverGivesOneBufferToTwo(t *testing.T) {
-	p, err := blockdev.NewPool(4096, 3)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var users sync.WaitGroup
-	for user := range byte(8) {
-		users.Go(func() {
-			for range 500 {
-				b, err := p.Get(t.Context())
-				if err != nil {
-					t.Error(err)
-					return
-				}
-				for i := range b {
-					b[i] = user
-				}
-				if bytes.Count(b, []byte{user}) != len(b) {
-					t.Errorf("another user wrote into the buffer of %d", user)
-				}
-				p.Put(b)
-			}
-		})
-	}
-	users.Wait()
-	if err := p.Close(); err != nil {
-		t.Fatal(err)
 	}
 }
 

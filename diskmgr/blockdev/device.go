@@ -423,7 +423,7 @@ func (d *Device) check(op string, p []byte, off int64) error {
 		return d.outside(op, off, int64(len(p)))
 	}
 	if len(p) > 0 && uintptr(unsafe.Pointer(unsafe.SliceData(p)))%directio.AlignSize != 0 {
-		return ashlar.E(op, d.path, ashlar.Invalid, fmt.Errorf("the buffer is not aligned to %d bytes; take it from a Pool or from Aligned", directio.AlignSize))
+		return ashlar.E(op, d.path, ashlar.Invalid, fmt.Errorf("the buffer is not aligned to %d bytes; take it from Aligned", directio.AlignSize))
 	}
 	return nil
 }
@@ -485,4 +485,14 @@ func (d *Device) ioctl(request uintptr, arg unsafe.Pointer) error {
 		}
 		return nil
 	})
+}
+
+// Aligned returns n zero bytes on the Go heap whose address is aligned for any device.
+func Aligned(n int) []byte {
+	b := make([]byte, n+BlockBytesMax)
+	skip := 0
+	if rest := uintptr(unsafe.Pointer(unsafe.SliceData(b))) % BlockBytesMax; rest != 0 {
+		skip = BlockBytesMax - int(rest)
+	}
+	return b[skip : skip+n : skip+n]
 }

@@ -25,26 +25,18 @@
 // fdatasync, and Direct tells the difference. What is lost is speed and honest
 // memory accounting, not durability.
 //
-// Engines. Bytes move by one of three engines, which keep one conformance suite:
+// Engines. Bytes move by one of two engines, which keep one conformance suite:
 //
 //	pread  one system call by the caller's thread
 //	aio    the same for writes and flushes; reads by Linux AIO, for which no thread waits
-//	uring  an io_uring for each device with a thread of its own
 //
 // A thread in a system call keeps one of Go's processors from everybody else until the
 // runtime takes it away, up to 10 ms later. With pread, a few reads of disks hold up all who
 // serve the network, so EngineAuto is aio: a daemon answers small reads of 64 clients
 // with two thirds of the p99. A lone caller pays for being woken. Writes and flushes hand
-// their processor over before they wait; see blocking.go.
+// their processor over before they wait; see blocking.go. BenchmarkEngines compares the engines.
 //
-// The thread of a uring submits what waits in one call. The kernel finishes an I/O in the
-// thread that submitted it, so a thread shared between devices would let a hung one stop the
-// others. Handing an I/O to that thread and back costs more than a system call unless
-// many share the way, and a flush through the ring goes to one of the kernel's worker
-// threads: it is for hosts that read from many callers and write little. BenchmarkEngines
-// compares them.
-//
-// Writes that are begun and waited for later go another way with all engines, since
+// Writes that are begun and waited for later go another way with both engines, since
 // neither can begin one for less than it costs to wake a thread: Linux AIO, by which the
 // caller's own thread queues the write and goes on. See Starter; package segment has a
 // long batch written while it is still laid out. It needs O_DIRECT. Where the kernel gives
@@ -72,7 +64,6 @@
 //	Engine   how the bytes move
 //	Fault    a switch that makes an IO dead, for tests and for `ashlar dev`
 //	HardDisk the timing of a rotating disk, for measurements
-//	Pool     aligned buffers, as many as it was made with and not one more
 package blockdev
 
 // IO is raw, aligned access to a device. Offsets, lengths and the addresses of

@@ -1,6 +1,7 @@
 package blockdev
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -22,25 +23,22 @@ const (
 	EnginePread Engine = "pread"
 	// EngineAIO is pread with reads that no thread waits for.
 	EngineAIO Engine = "aio"
-	// EngineUring is an io_uring for each device, with a thread of its own.
-	EngineUring Engine = "uring"
+	// engineUring is still in configurations. Choose replaces it with EngineAuto.
+	engineUring Engine = "uring"
 )
 
 // Options say how to open a device. The zero value is fine.
 type Options struct {
-	// Engine is one that Choose returned, EnginePread if empty. A device whose ring or
+	// Engine is one that Choose returned, EnginePread if empty. A device whose
 	// queue the kernel refuses is served by pread, as is a file without O_DIRECT:
 	// Device.Engine tells which it has become.
 	Engine Engine
-	// Pool, if set, is registered with the ring: I/O on its buffers saves
-	// looking up their pages. It must outlive the device.
-	Pool *Pool
 	// Sparse makes Discard free the space of a regular file, even if it looks fully allocated.
 	Sparse bool
 }
 
 // Choose returns the engine that will serve when want is asked for, and, where
-// that is not want, why. It asks the kernel for a ring or queue and lets it go again.
+// that is not want, why. It asks the kernel for a queue and lets it go again.
 // Kind Invalid for a name that it does not know.
 func Choose(want Engine) (use Engine, why error, err error) {
 	switch want {
@@ -56,13 +54,11 @@ func Choose(want Engine) (use Engine, why error, err error) {
 			why = nil // nobody asked for it
 		}
 		return EnginePread, why, nil
-	case EngineUring:
-		if why := probeUring(); why != nil {
-			return EnginePread, why, nil
-		}
-		return EngineUring, nil, nil
+	case engineUring:
+		use, _, err = Choose(EngineAuto)
+		return use, errors.New("the io_uring engine was removed: leave the setting out"), err
 	default:
-		return "", nil, ashlar.E("blockdev: engine", string(want), ashlar.Invalid, fmt.Errorf("want %s, %s, %s or %s", EngineAuto, EngineAIO, EnginePread, EngineUring))
+		return "", nil, ashlar.E("blockdev: engine", string(want), ashlar.Invalid, fmt.Errorf("want %s, %s or %s", EngineAuto, EngineAIO, EnginePread))
 	}
 }
 
@@ -80,12 +76,7 @@ type engine interface {
 
 // newEngine returns the engine for an open device.
 func newEngine(file *os.File, direct bool, o Options) engine {
-	switch {
-	case o.Engine == EngineUring:
-		if u, err := newUring(file, o.Pool); err == nil {
-			return u
-		}
-	case o.Engine == EngineAIO && direct:
+	if o.Engine == EngineAIO && direct {
 		if e, err := newAIO(file); err == nil {
 			return e
 		}

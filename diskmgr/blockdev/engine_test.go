@@ -25,15 +25,15 @@ func TestChooseKnowsItsEngines(t *testing.T) {
 			t.Errorf("%q: %s %v %v", want, use, why, err)
 		}
 	}
-	use, why, err := blockdev.Choose(blockdev.EngineUring)
-	if err != nil || (use == blockdev.EngineUring) != (why == nil) {
+	use, why, err := blockdev.Choose("uring")
+	if err != nil || use != blockdev.EngineAIO || why == nil {
 		t.Errorf("uring: %s %v %v", use, why, err)
 	}
 	_, _, err = blockdev.Choose("mmap")
 	wantKind(t, err, ashlar.Invalid)
 }
 
-// TestManyAtOnce writes and reads from more callers than a ring has room for.
+// TestManyAtOnce writes and reads from more callers than a queue has room for.
 func TestManyAtOnce(t *testing.T) {
 	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
@@ -57,39 +57,6 @@ func TestManyAtOnce(t *testing.T) {
 			})
 		}
 		all.Wait()
-	})
-}
-
-func TestBuffersOfAPoolAndOthers(t *testing.T) {
-	onEngines(t, func(t *testing.T) {
-		pool, err := blockdev.NewPool(64*ashlar.KiB, 2)
-		if err != nil {
-			t.Fatal(err)
-		}
-		d, err := blockdev.OpenWith(file(t, false), blockdev.Options{Engine: engine(t), Pool: pool})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer d.Close()
-		mine, err := pool.Get(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		other := random(64 * ashlar.KiB)
-		copy(mine, other)
-		if _, err := d.WriteAt(mine[4096:], 4096); err != nil {
-			t.Fatal(err)
-		}
-		clear(mine)
-		if _, err := d.ReadAt(mine, 0); err != nil || !bytes.Equal(mine[4096:], other[4096:]) {
-			t.Fatalf("registered memory: its bytes changed, or %v", err)
-		}
-		if _, err := d.WriteAt(other, 0); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := d.ReadAt(mine, 0); err != nil || !bytes.Equal(mine, other) {
-			t.Fatalf("other memory: its bytes changed, or %v", err)
-		}
 	})
 }
 

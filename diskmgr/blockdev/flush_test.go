@@ -123,11 +123,8 @@ func mountLiar(t *testing.T) (*liar, string) {
 // TestAFailedFlushFences is faults.md case 8 at the bottom: the kernel reports
 // the lost write once and calls the next flush a success; the Device does not.
 func TestAFailedFlushFences(t *testing.T) {
-	for _, kind := range []string{"file", "loop", "file/uring", "loop/uring"} {
+	for _, kind := range []string{"file", "loop", "file/aio", "loop/aio"} {
 		t.Run(kind, func(t *testing.T) {
-			if engine(t) == blockdev.EngineUring {
-				needUring(t)
-			}
 			file, path := mountLiar(t)
 			if strings.HasPrefix(kind, "loop") {
 				path = looptest.Attach(t, path, 4096)
