@@ -3,10 +3,12 @@ package policy
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // Bounds of a document.
@@ -102,63 +104,69 @@ type member struct {
 	value any // string, json.Number, bool, nil, []any or object
 }
 
-// parseJSON reads one value and refuses names that are there twice: two readers
-// would take different ones.
+// parseJSON reads one value in UTF-8, or returns a *SyntaxError. The decoder rejects a name that is there twice,
+// because two readers would take different ones.
 func parseJSON(doc []byte) (any, error) {
-	if err := checkSyntax(doc); err != nil {
+	if err := checkUTF8(doc); err != nil {
 		return nil, err
 	}
-	d := json.NewDecoder(bytes.NewReader(doc))
-	d.UseNumber()
-	v, err := parseValue(d, 0)
+	// After that check, the option only admits escapes of unpaired surrogates, which stored policies may have.
+	d := jsontext.NewDecoder(bytes.NewReader(doc), jsontext.AllowInvalidUTF8(true))
+	v, err := parseValue(d)
 	if err != nil {
-		return nil, syntaxErrorAt(doc, int(d.InputOffset()), errInvalidJSON.Error(), err.Error())
+		return nil, explainSyntax(doc, err)
+	}
+	if rest := bytes.TrimLeft(doc[d.InputOffset():], jsonSpace); len(rest) > 0 {
+		c, _ := utf8.DecodeRune(rest)
+		err := fmt.Errorf("invalid character %q after the end of the document", c)
+		return nil, explainSyntax(doc, &jsontext.SyntacticError{ByteOffset: int64(len(doc) - len(rest)), Err: err})
 	}
 	return v, nil
 }
 
-func parseValue(d *json.Decoder, depth int) (any, error) {
-	if depth > depthMax {
-		return nil, errors.New("nested too deep")
+func parseValue(d *jsontext.Decoder) (any, error) {
+	if d.StackDepth() > depthMax {
+		return nil, &jsontext.SyntacticError{ByteOffset: d.InputOffset(), Err: errTooDeep}
 	}
-	tok, err := d.Token()
+	tok, err := d.ReadToken()
 	if err != nil {
 		return nil, err
 	}
-	switch tok {
-	case json.Delim('['):
+	switch tok.Kind() {
+	case '[':
 		list := []any{}
-		for d.More() {
-			v, err := parseValue(d, depth+1)
+		for d.PeekKind() != ']' {
+			v, err := parseValue(d)
 			if err != nil {
 				return nil, err
 			}
 			list = append(list, v)
 		}
-		_, err = d.Token()
+		_, err = d.ReadToken()
 		return list, err
-	case json.Delim('{'):
+	case '{':
 		var o object
-		seen := map[string]bool{}
-		for d.More() {
-			name, err := d.Token()
+		for d.PeekKind() != '}' {
+			name, err := d.ReadToken()
 			if err != nil {
 				return nil, err
 			}
-			if seen[name.(string)] {
-				return nil, fmt.Errorf("%q is there twice", name)
-			}
-			v, err := parseValue(d, depth+1)
-			if err != nil {
+			m := member{name: name.String()} // the next read invalidates the token
+			if m.value, err = parseValue(d); err != nil {
 				return nil, err
 			}
-			seen[name.(string)] = true
-			o = append(o, member{name.(string), v})
+			o = append(o, m)
 		}
-		_, err = d.Token()
+		_, err = d.ReadToken()
 		return o, err
+	case '"':
+		return tok.String(), nil
+	case '0':
+		return json.Number(tok.String()), nil
+	case 't', 'f':
+		return tok.Bool(), nil
 	}
-	return tok, nil
+	return nil, nil // null
 }
 
 // builder makes a Policy.

@@ -2,9 +2,10 @@ package policy
 
 import (
 	"bytes"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -44,59 +45,39 @@ func syntaxErrorAt(doc []byte, at int, sentence, cause string) *SyntaxError {
 
 const jsonSpace = " \t\r\n"
 
-// checkSyntax returns a *SyntaxError unless doc is one JSON value in UTF-8.
-func checkSyntax(doc []byte) error {
+var errTooDeep = errors.New("nested too deep")
+
+func checkUTF8(doc []byte) error {
 	for at, c := range string(doc) {
 		if c == utf8.RuneError && !bytes.HasPrefix(doc[at:], []byte("\uFFFD")) {
 			return syntaxErrorAt(doc, at, "policies must be UTF-8", "save the file in that encoding")
 		}
 	}
-	// The added byte is valid nowhere, so that an early end is an error at the end.
-	var failed *json.SyntaxError
-	if json.Valid(doc) || !errors.As(json.Unmarshal(append(bytes.Clone(doc), 0), new(json.RawMessage)), &failed) {
-		return nil
-	}
+	return nil
+}
+
+// explainSyntax words an error of the decoder for the author of the document.
+func explainSyntax(doc []byte, err error) *SyntaxError {
 	sentence := errInvalidJSON.Error()
 	if !bytes.HasPrefix(bytes.TrimLeft(doc, jsonSpace), []byte("{")) {
 		sentence = errNoObject.Error()
 	}
-	at := offending(doc, failed)
+	at, cause := len(doc), "the document ends too early: look for a missing quote, ] or }"
+	if e, ok := errors.AsType[*jsontext.SyntacticError](err); ok && !errors.Is(err, io.ErrUnexpectedEOF) {
+		at, cause = int(e.ByteOffset), e.Err.Error()
+		switch e.Err {
+		case jsontext.ErrDuplicateName:
+			return syntaxErrorAt(doc, at, sentence, fmt.Sprintf("%q is there twice", e.JSONPointer.LastToken()))
+		case errTooDeep:
+			return syntaxErrorAt(doc, at, sentence, cause)
+		}
+	}
 	if at, cause := typicalMistake(doc, at); cause != "" {
 		return syntaxErrorAt(doc, at, sentence, cause)
 	}
-	e := syntaxErrorAt(doc, at, sentence, failed.Error())
-	c, _ := utf8.DecodeRune(doc[at:])
-	if at == len(doc) {
-		e.Cause = "the document ends too early: look for a missing quote, ] or }"
-	} else if isUnicodeEscapeError(failed) && bytes.HasPrefix(doc[at:], unicodeEscape) {
-		e.Cause = `\u needs four hexadecimal digits: write a backslash itself as \\`
-	} else if c >= utf8.RuneSelf {
-		e.Cause = fmt.Sprintf("unexpected character %#U", c)
-	}
+	e := syntaxErrorAt(doc, at, sentence, cause)
 	e.bare = !bytes.Contains(bytes.Trim(doc, jsonSpace), []byte("\n"))
 	return e
-}
-
-var unicodeEscape = []byte(`\u`)
-
-func isUnicodeEscapeError(e *json.SyntaxError) bool {
-	return strings.Contains(e.Error(), "escape") && strings.Contains(e.Error(), `\u`)
-}
-
-// offending returns where the character or the \u escape begins that an error is about. The error's
-// offset is its end.
-func offending(doc []byte, e *json.SyntaxError) int {
-	at := int(e.Offset) - 1
-	if isUnicodeEscapeError(e) {
-		from := max(0, int(e.Offset)-len(`\u0000`))
-		if i := bytes.Index(doc[from:at], unicodeEscape); i >= 0 {
-			return from + i
-		}
-	}
-	for at < len(doc) && !utf8.RuneStart(doc[at]) {
-		at--
-	}
-	return at
 }
 
 const curlyQuotes = "“”„‟‘’‚«»"
@@ -105,8 +86,8 @@ const curlyQuotes = "“”„‟‘’‚«»"
 // error at a position. It returns where the mistake is.
 func typicalMistake(doc []byte, at int) (int, string) {
 	const curly = `a curly quote (%c): use a straight one (")`
-	c, _ := utf8.DecodeRune(doc[at:])
-	before := bytes.TrimRight(doc[:at], jsonSpace)
+	c, size := utf8.DecodeRune(doc[at:])
+	next, _ := utf8.DecodeRune(bytes.TrimLeft(doc[at+size:], jsonSpace))
 	switch {
 	case strings.ContainsRune(curlyQuotes, c):
 		return at, fmt.Sprintf(curly, c)
@@ -116,8 +97,8 @@ func typicalMistake(doc []byte, at int) (int, string) {
 		return at, "a byte order mark: save the file as UTF-8 without one"
 	case c >= utf8.RuneSelf && (unicode.IsSpace(c) || unicode.Is(unicode.Cf, c)):
 		return at, fmt.Sprintf("an invisible character (%U): remove it", c)
-	case (c == '}' || c == ']') && bytes.HasSuffix(before, []byte(",")):
-		return len(before) - 1, fmt.Sprintf("a trailing comma before %c: remove it", c)
+	case c == ',' && (next == '}' || next == ']'):
+		return at, fmt.Sprintf("a trailing comma before %c: remove it", next)
 	}
 	// A curly quote that should have closed a string is noticed only later in the line.
 	line := bytes.LastIndexByte(doc[:at], '\n') + 1
