@@ -4,6 +4,7 @@
 //
 //   - parallel calls a function for many items, a bounded number at a time.
 //   - fairshare divides memory and connections among accounts and users.
+//   - extsort sorts more records than fit in memory.
 //   - histogram keeps the percentiles of durations.
 //   - subprocess runs a server as a child process, and freeport chooses its ports.
 //   - lateaddr waits for addresses that the machine does not have yet.

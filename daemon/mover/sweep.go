@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/internal/extsort"
 	"ashlar/daemon/internal/inflight"
+	"ashlar/internal/extsort"
 	"ashlar/placement/topology"
 	"ashlar/segment"
 )

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/internal/extsort"
 	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/wire"
+	"ashlar/internal/extsort"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )

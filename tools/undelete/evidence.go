@@ -53,7 +53,6 @@ type removal struct {
 }
 
 func (e *evidence) sortKey() string { return e.Key }
-func (e *evidence) bytes() int      { return 1024 + 4*len(e.Key) + len(e.Tags) }
 
 // eachKey calls fn with the merged records of each key. It leaves the records as they are, for another pass.
 func eachKey(all *sorter[*evidence], fn func(*evidence) error) error {

@@ -122,7 +122,7 @@ func (r *restore) run(ctx context.Context) (Summary, error) {
 	} else if err != nil {
 		return Summary{}, err
 	}
-	all, steps := &sorter[*evidence]{bytesMax: r.sortBytes}, &sorter[*step]{bytesMax: r.sortBytes}
+	all, steps := newSorter[*evidence](r.sortBytes), newSorter[*step](r.sortBytes)
 	defer all.close()
 	defer steps.close()
 	if err := r.gather(ctx, all); err != nil {

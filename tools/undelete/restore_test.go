@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"os"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -340,11 +341,14 @@ func TestRestoreStopsWhenNothingSucceeds(t *testing.T) {
 func TestSorter(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
-	s, r := &sorter[*evidence]{bytesMax: 1}, rand.New(rand.NewPCG(1, 1))
+	s, r := newSorter[*evidence](200), rand.New(rand.NewPCG(1, 1))
 	defer s.close()
 	var want, got []evidence
-	for i := range runsAtOnce*runsAtOnce + 3*runsAtOnce + 7 { // three levels
+	for i := range 1000 {
 		want = append(want, evidence{Key: fmt.Sprint(r.IntN(50)), Versions: i})
+		if i%3 == 1 { // the first record lacks these types
+			want[i].Removals = []removal{{Version: &version{ID: fmt.Sprint(i)}}}
+		}
 		if err := s.add(new(want[i])); err != nil {
 			t.Fatal(err)
 		}
@@ -354,11 +358,11 @@ func TestSorter(t *testing.T) {
 		got = append(got, *e)
 		return nil
 	})
-	if err != nil || !slices.EqualFunc(got, want, func(a, b evidence) bool { return a.Key == b.Key && a.Versions == b.Versions }) {
+	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("the records are not in stable order: %v", err)
 	}
-	if left, _ := os.ReadDir(dir); len(left) > 0 || len(s.runs) > runsAtOnce {
-		t.Errorf("%d files have a name, and %d are open", len(left), len(s.runs))
+	if left, _ := os.ReadDir(dir); len(left) > 0 {
+		t.Errorf("%d files have a name", len(left))
 	}
 }
 

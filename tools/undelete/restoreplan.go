@@ -33,14 +33,6 @@ type step struct {
 func (s *step) sortKey() string { return s.Result.Key }
 func (s *step) changes() bool   { return s.Result.Type == Restored || s.Result.Type == Deleted }
 
-func (s *step) bytes() int {
-	n := 1024 + 3*len(s.Result.Key) + len(s.Result.Reason)
-	for name, values := range s.Header {
-		n += 64 + len(name) + len(values[0])
-	}
-	return n
-}
-
 // Why a version cannot be copied.
 var (
 	errGone        = errors.New("no longer exists")

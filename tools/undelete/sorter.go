@@ -1,146 +1,76 @@
 package undelete
 
 import (
-	"bufio"
+	"bytes"
 	"encoding/gob"
 	"fmt"
 	"io"
-	"os"
-	"slices"
-	"strings"
+
+	"ashlar/internal/extsort"
 )
 
-const (
-	// sortBytes is about what a sorter holds in memory.
-	sortBytes = 8 << 20
-	// runsAtOnce is how many files of one level are merged into one of the next.
-	runsAtOnce = 32
-)
-
-type sortable interface {
-	sortKey() string
-	// bytes estimates the memory that it holds.
-	bytes() int
-}
+// sortBytes is about what a sorter holds in memory.
+const sortBytes = 8 << 20
 
 // sorter returns records by key, and those of one key in the order in which they were added.
-// What exceeds its memory goes to temporary files without a name, so a killed process leaves none.
-type sorter[T sortable] struct {
-	bytesMax int
-	held     []T
-	bytes    int
-	runs     []sortedRun // the oldest first
+type sorter[T interface{ sortKey() string }] struct {
+	records *extsort.Sorter
+	encoder *gob.Encoder
+	encoded bytes.Buffer
+	// first is the first record with gob's description of the types. A decoder that has read it can read
+	// the others in any order, provided that T has no field of an interface type.
+	first []byte
 }
 
-// sortedRun is a file of sorted records. Its level says how often they have been merged.
-type sortedRun struct {
-	file  *os.File
-	level int
+func newSorter[T interface{ sortKey() string }](memoryBytes int) *sorter[T] {
+	s := &sorter[T]{records: extsort.NewSorter(extsort.Temp{}, memoryBytes)}
+	s.encoder = gob.NewEncoder(&s.encoded)
+	return s
 }
 
 func (s *sorter[T]) add(record T) error {
-	s.held, s.bytes = append(s.held, record), s.bytes+record.bytes()
-	if s.bytes < s.bytesMax {
-		return nil
+	if s.first == nil {
+		if err := s.encoder.Encode(record); err != nil {
+			return err
+		}
+		s.first = bytes.Clone(s.encoded.Bytes())
 	}
-	from, level := len(s.runs), 0
-	for from >= runsAtOnce && s.runs[from-runsAtOnce].level == level {
-		from, level = from-runsAtOnce, level+1
+	s.encoded.Reset()
+	if err := s.encoder.Encode(record); err != nil {
+		return err
 	}
-	file, err := s.write(s.runs[from:])
-	if err != nil {
+	if err := s.records.Add([]byte(record.sortKey()), s.encoded.Bytes()); err != nil {
 		return fmt.Errorf("write a temporary file: %w: set TMPDIR to a directory with free space", err)
 	}
-	closeRuns(s.runs[from:])
-	s.runs, s.held, s.bytes = append(s.runs[:from], sortedRun{file, level}), nil, 0
 	return nil
 }
 
-// write merges some runs and what is held into a new file.
-func (s *sorter[T]) write(runs []sortedRun) (*os.File, error) {
-	file, err := os.CreateTemp("", "ashlar-undelete-")
-	if err != nil {
-		return nil, err
-	}
-	out := bufio.NewWriter(file)
-	encoder := gob.NewEncoder(out)
-	if err = os.Remove(file.Name()); err == nil {
-		err = s.merge(runs, func(record T) error { return encoder.Encode(record) })
-	}
-	if err == nil {
-		err = out.Flush()
-	}
-	if err != nil {
-		file.Close()
-		return nil, err
-	}
-	return file, nil
-}
-
-func (s *sorter[T]) each(fn func(T) error) error { return s.merge(s.runs, fn) }
-
-func (s *sorter[T]) merge(runs []sortedRun, fn func(T) error) error {
-	slices.SortStableFunc(s.held, func(a, b T) int { return strings.Compare(a.sortKey(), b.sortKey()) })
-	type source struct {
-		head T
-		next func() (T, error)
-	}
-	var sources []source
-	for _, r := range runs {
-		if _, err := r.file.Seek(0, io.SeekStart); err != nil {
-			return err
-		}
-		decoder := gob.NewDecoder(r.file)
-		sources = append(sources, source{next: func() (record T, err error) {
-			err = decoder.Decode(&record)
-			return record, err
-		}})
-	}
-	held := s.held
-	sources = append(sources, source{next: func() (record T, err error) {
-		if len(held) == 0 {
-			return record, io.EOF
-		}
-		record, held = held[0], held[1:]
-		return record, nil
-	}})
-	advance := func(i int) (err error) {
-		if sources[i].head, err = sources[i].next(); err == io.EOF {
-			sources = slices.Delete(sources, i, i+1)
-		} else if err != nil {
-			return fmt.Errorf("read a temporary file: %w", err)
-		}
+func (s *sorter[T]) each(fn func(T) error) error {
+	if s.first == nil {
 		return nil
 	}
-	for i := len(sources) - 1; i >= 0; i-- {
-		if err := advance(i); err != nil {
+	in := bytes.NewReader(s.first)
+	decoder := gob.NewDecoder(in)
+	if err := decoder.Decode(new(T)); err != nil {
+		return err
+	}
+	sorted := s.records.Sorted()
+	for {
+		_, value, err := sorted.Next()
+		if err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		var record T
+		in.Reset(value)
+		if err := decoder.Decode(&record); err != nil {
+			return fmt.Errorf("read a temporary file: %w", err)
+		}
+		if err := fn(record); err != nil {
 			return err
 		}
 	}
-	for len(sources) > 0 {
-		least := 0
-		for i := range sources {
-			if sources[i].head.sortKey() < sources[least].head.sortKey() {
-				least = i
-			}
-		}
-		if err := fn(sources[least].head); err != nil {
-			return err
-		}
-		if err := advance(least); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
-func (s *sorter[T]) close() {
-	closeRuns(s.runs)
-	s.runs, s.held = nil, nil
-}
-
-func closeRuns(runs []sortedRun) {
-	for _, r := range runs {
-		r.file.Close()
-	}
-}
+func (s *sorter[T]) close() { s.records.Close() }

@@ -6,7 +6,7 @@ import (
 	"iter"
 
 	"ashlar"
-	"ashlar/daemon/internal/extsort"
+	"ashlar/internal/extsort"
 )
 
 // blockBytes is the memory of one list while it is filled, and about the size of its blocks.

@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"ashlar"
-	"ashlar/daemon/internal/extsort"
+	"ashlar/internal/extsort"
 )
 
 const spoolBytes = 4 * ashlar.MiB

@@ -20,14 +20,14 @@ import (
 	"sort"
 
 	"ashlar"
-	"ashlar/daemon/internal/extsort"
+	"ashlar/internal/extsort"
 )
 
 // RecordBytes is the length of an encoded Stripe.
 const RecordBytes = 32
 
 const (
-	runRecords     = 1 << 19
+	sortBytes      = 16 * ashlar.MiB
 	ownerHeadBytes = 16 + 4 + 4 + 2
 	refMax         = 1 << 40
 )
@@ -92,7 +92,7 @@ type Table struct {
 func New(dir string, space func() error) *Table {
 	temp := extsort.Temp{Dir: dir, Space: space}
 	s := newSpool(temp, spoolBytes)
-	return &Table{runs: extsort.NewSorter(temp, RecordBytes, runRecords), sorted: s, owners: s}
+	return &Table{runs: extsort.NewSorter(temp, sortBytes), sorted: s, owners: s}
 }
 
 // Add adds the stripes of an extent.
@@ -111,7 +111,7 @@ func (t *Table) Add(bucket ashlar.BucketID, key string, x ashlar.Extent, trash b
 	ordinal := uint32(0)
 	for s := range x.Stripes(bucket, key, 0, x.Bytes) {
 		r := Stripe{ID: s.ID, Trash: trash, Code: s.Code, Bytes: s.Bytes, Ref: uint64(ref), Ordinal: ordinal}.record()
-		if err := t.runs.Add(r[:]); err != nil {
+		if err := t.runs.Add(r[:], nil); err != nil {
 			return err
 		}
 		ordinal++
@@ -123,9 +123,10 @@ func (t *Table) Add(bucket ashlar.BucketID, key string, x ashlar.Extent, trash b
 func (t *Table) Seal(ctx context.Context) error {
 	defer t.runs.Close()
 	var last ashlar.StripeID
-	var r record
+	sorted := t.runs.Sorted()
 	for n := 0; ; n++ {
-		switch err := t.runs.Next(r[:]); {
+		r, _, err := sorted.Next()
+		switch {
 		case err == io.EOF:
 			return nil
 		case err != nil:
@@ -135,7 +136,7 @@ func (t *Table) Seal(ctx context.Context) error {
 		}
 		if id := ashlar.StripeID(r[:16]); n == 0 || id != last {
 			last = id
-			if err := t.sorted.append(r[:]); err != nil {
+			if err := t.sorted.append(r); err != nil {
 				return err
 			}
 		}

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"ashlar"
-	"ashlar/daemon/internal/extsort"
+	"ashlar/internal/extsort"
 )
 
 func extent(n int) ashlar.Extent {
@@ -21,7 +21,7 @@ func extent(n int) ashlar.Extent {
 // tiny returns a table that spills after a few stripes.
 func tiny(t *testing.T, dir string, space func() error) *Table {
 	table := New(dir, space)
-	table.runs = extsort.NewSorter(table.sorted.file.Temp, RecordBytes, 100)
+	table.runs = extsort.NewSorter(table.sorted.file.Temp, 100*RecordBytes)
 	table.sorted.memoryMax, table.owners.memoryMax = 1000, 1000
 	t.Cleanup(table.Close)
 	return table

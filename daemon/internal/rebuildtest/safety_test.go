@@ -13,9 +13,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
-	"ashlar/daemon/internal/extsort"
 	"ashlar/daemon/internal/memdisks"
 	"ashlar/internal/clocktest"
+	"ashlar/internal/extsort"
 	"ashlar/internal/integrationtest"
 	"ashlar/internal/seedtest"
 	"ashlar/placement/topology"

@@ -9,7 +9,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"slices"
 
 	"ashlar/daemon/meta"
@@ -42,7 +41,9 @@ func rowsAcrossGaps(ctx context.Context, j *journalread.Shard, opt journalread.O
 	}
 	v := &gapVersions{changes: byKey{journalread.NewSorter(opt)}, byManifest: journalread.NewSorter(opt), byGap: journalread.NewSorter(opt),
 		splitting: map[row.Slot]bool{}}
-	defer func() { err = errors.Join(err, v.changes.Close(), v.byManifest.Close(), v.byGap.Close()) }()
+	defer v.changes.Close()
+	defer v.byManifest.Close()
+	defer v.byGap.Close()
 	if err := v.find(ctx, j); err != nil {
 		return err
 	}

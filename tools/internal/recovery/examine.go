@@ -17,7 +17,8 @@ import (
 	"ashlar/tools/internal/recovery/journalread"
 )
 
-// Options say where the journal's changes are sorted. A nil FS is the operating system's.
+// Options say where the journal's changes are sorted, and which file system has the files of the recovered shards.
+// A nil FS is the operating system's.
 type Options struct {
 	TempDir string
 	FS      vfs.FS

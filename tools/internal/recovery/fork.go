@@ -483,7 +483,7 @@ func (k *fork) conclude(e examined, step string) (examined, []string, error) {
 
 func (f *Findings) journalRows(ctx context.Context, j *journalread.Shard) rowSource {
 	rows := func(fn func(meta.Row) error) error {
-		return rowsAcrossGaps(ctx, j, journalread.Options{TempDir: f.opt.TempDir, FS: f.opt.FS}, fn)
+		return rowsAcrossGaps(ctx, j, journalread.Options{TempDir: f.opt.TempDir}, fn)
 	}
 	if j != nil && len(j.Gaps) > 0 { // a shard that starts empty has none, and reads no rows
 		return withOrderedVersions(rows)

@@ -10,7 +10,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -91,11 +90,12 @@ func (f *Findings) movedJournals(ctx context.Context, p *repair) (map[ashlar.Sha
 // findMoved notes in p what it has learned of the slots, and calls save with the versions and their manifests
 // if any bucket has had a split.
 func (f *Findings) findMoved(ctx context.Context, p *repair, save func(rowSource) error) (err error) {
-	opt := journalread.Options{TempDir: f.opt.TempDir, FS: f.opt.FS}
+	opt := journalread.Options{TempDir: f.opt.TempDir}
 	v := &movedVersions{slots: map[place]*slotHistory{}, moving: map[ashlar.BucketID]bool{}, found: journalread.NewSorter(opt),
 		splits: map[bucketGuard]*row.Relocation{}, copiedUnder: map[bucketGuard]uint64{}}
 	changes := byKey{journalread.NewSorter(opt)}
-	defer func() { err = errors.Join(err, v.found.Close(), changes.Close()) }()
+	defer v.found.Close()
+	defer changes.Close()
 	if v.journals, err = f.movedJournals(ctx, p); err != nil {
 		return err
 	}

@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/store/row"
@@ -247,11 +245,11 @@ func TestTheChangesOfALargeJournalLeaveNoTemporaryFile(t *testing.T) {
 		}
 		c.objects.changeSlot("gap g5")
 		f := c.examineDisks()
-		f.opt = Options{TempDir: "/sort", FS: vfs.NewMem()}
+		f.opt = Options{TempDir: c.T.TempDir() + "/sort"}
 		must(c.T, f.journalRows(c.Context(), f.Shards[1].journal)(discardRow))
 		c.searchMoves(f)
-		if left, err := f.opt.FS.List("/sort"); err != nil || len(left) > 0 {
-			c.Errorf("it leaves %q: %v", left, err)
+		if left, err := os.ReadDir(f.opt.TempDir); err != nil || len(left) > 0 {
+			c.Errorf("it leaves %v: %v", left, err)
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -13,8 +14,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar"
 	"ashlar/daemon/meta"
@@ -341,21 +340,17 @@ func TestCheckNamesEachViolatedInvariant(t *testing.T) {
 }
 
 // The rows are as sensitive as a backup.
-func TestRowsAreSortedOnlyInTheGivenDirectoryAndRemoved(t *testing.T) {
-	s, fs := newScript(t), vfs.NewMem()
+func TestRowsAreSortedInTheGivenDirectoryWithoutAName(t *testing.T) {
+	s, dir := newScript(t), t.TempDir()+"/sort"
 	s.record()
 	large, value := rows{}, make([]byte, meta.ValueBytesMax)
 	for i := range runBytes/len(value) + 1 {
 		large[fmt.Sprint("large ", i)] = value
 	}
-	var during []string
 	sh := s.set().After(t.Context(), modelShard, s.replica(s.session, 0, large))
-	err := sh.Rows(t.Context(), Options{TempDir: "/sort", FS: fs}, func(meta.Row) (err error) {
-		during, err = fs.List("/sort")
-		return err
-	})
-	if after, _ := fs.List("/sort"); err != nil || len(during) != 1 || len(after) > 0 {
-		t.Errorf("the directory has %q meanwhile, and %q in the end: %v", during, after, err)
+	err := sh.Rows(t.Context(), Options{TempDir: dir}, func(meta.Row) error { return nil })
+	if left, missing := os.ReadDir(dir); err != nil || missing != nil || len(left) > 0 { // the first run creates it
+		t.Errorf("the directory has %v: %v, %v", left, err, missing)
 	}
 }
 

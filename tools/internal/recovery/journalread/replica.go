@@ -115,11 +115,11 @@ func (sh *Shard) EndSession() uint64 {
 }
 
 // addTo adds the rows that a checkpoint would have.
-func (v *Replica) addTo(changes *sorter) error {
+func (v *Replica) addTo(changes Sorter) error {
 	return v.Rows(func(r meta.Row) error {
 		if !journal.Covers(r.Key) {
 			return nil
 		}
-		return changes.add(slices.Clone(r.Key), append([]byte{}, r.Value...))
+		return changes.Add(r.Key, append([]byte{}, r.Value...))
 	})
 }

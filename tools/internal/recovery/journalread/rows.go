@@ -4,12 +4,9 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"math"
 	"slices"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
@@ -19,8 +16,6 @@ import (
 type Options struct {
 	// TempDir holds the changes while they are sorted; empty is the system's. They are removed at the end.
 	TempDir string
-	// FS holds TempDir; nil is the operating system's.
-	FS vfs.FS
 	// SkipGaps applies the changes after gaps too. The result is newer, but is no state that the
 	// shard ever had.
 	SkipGaps bool
@@ -33,8 +28,8 @@ type Options struct {
 // the rows, which have no version. One of them is the session row. It gives the shard's next session a
 // higher number than any on these disks, so that a later read prefers it.
 func (sh *Shard) Rows(ctx context.Context, opt Options, fn func(meta.Row) error) (err error) {
-	changes := newSorter(opt)
-	defer func() { err = errors.Join(err, changes.close()) }()
+	changes := NewSorter(opt)
+	defer changes.Close()
 	records := sh.records
 	if !opt.SkipGaps {
 		records = records[:sh.Records]
@@ -65,21 +60,21 @@ func (sh *Shard) Rows(ctx context.Context, opt Options, fn func(meta.Row) error)
 }
 
 // sort adds the rows of some records and of the gaps between them to changes, oldest first, and then the session row.
-func (sh *Shard) sort(ctx context.Context, changes *sorter, records []record, inGaps func(int, func(key, value []byte) error) error) error {
+func (sh *Shard) sort(ctx context.Context, changes Sorter, records []record, inGaps func(int, func(key, value []byte) error) error) error {
 	filled := 0
 	err := eachChange(ctx, records, func(gaps int, key, value []byte) error {
 		for ; inGaps != nil && filled < gaps; filled++ {
-			if err := inGaps(filled, changes.add); err != nil {
+			if err := inGaps(filled, changes.Add); err != nil {
 				return err
 			}
 		}
-		return changes.add(key, value)
+		return changes.Add(key, value)
 	})
 	if err != nil {
 		return err
 	}
 	newest := journal.SessionRow(sh.newest)
-	return changes.add(newest.Key, newest.Value)
+	return changes.Add(newest.Key, newest.Value)
 }
 
 // EachChange calls fn for every change that can be read, oldest first, with the number of gaps before it.

@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
@@ -96,7 +94,7 @@ func (j *journalRun) compare(when string, set *journalread.Set) {
 	maps.DeleteFunc(want, func(key, _ string) bool { return !journal.Covers([]byte(key)) })
 	sh, err := set.Shard(j.ctx, 0)
 	if err == nil {
-		err = sh.Rows(j.ctx, journalread.Options{FS: vfs.NewMem()}, func(row meta.Row) error {
+		err = sh.Rows(j.ctx, journalread.Options{}, func(row meta.Row) error {
 			if row.Key[0] != journal.RowKind {
 				got[string(row.Key)] = string(row.Value)
 			}
