@@ -196,7 +196,7 @@ func TestReplacedDestinationIsFilled(t *testing.T) {
 		createdIn := func(year int) { // the store's own times are whole seconds
 			b.instead.Store(new(func(w http.ResponseWriter, r *http.Request) bool {
 				if r.URL.Path == "/" {
-					fmt.Fprintf(w, "<List><Buckets><Bucket><Name>bucket</Name><CreationDate>%d-01-01T00:00:00.000Z</CreationDate></Bucket></Buckets></List>", year)
+					fmt.Fprintf(w, "<ListAllMyBucketsResult><Buckets><Bucket><Name>bucket</Name><CreationDate>%d-01-01T00:00:00.000Z</CreationDate></Bucket></Buckets></ListAllMyBucketsResult>", year)
 				}
 				return r.URL.Path == "/"
 			}))

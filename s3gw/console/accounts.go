@@ -14,6 +14,7 @@ import (
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
 )
 
@@ -170,18 +171,12 @@ func (v *visit) listBuckets(ctx context.Context, p *accountPage[bucket], token s
 		}
 		return rows, next, err
 	}
-	var list struct {
-		Buckets []struct {
-			Name         string
-			CreationDate time.Time
-		} `xml:"Buckets>Bucket"`
-		ContinuationToken string
-	}
+	var list s3client.BucketList
 	err = v.call(request{method: http.MethodGet, query: params("max-buckets", strconv.Itoa(limit), "continuation-token", token)}, &list)
 	for _, b := range list.Buckets {
-		rows = append(rows, bucket{Bucket: store.Bucket{Name: b.Name, Created: b.CreationDate}})
+		rows = append(rows, bucket{Bucket: store.Bucket{Name: b.Name, Created: b.Created()}})
 	}
-	return rows, list.ContinuationToken, err
+	return rows, list.Token, err
 }
 
 // findBuckets reads through all names, because S3 finds buckets only by prefix.

@@ -50,7 +50,7 @@ func (v *visit) listAsOf(p *folderPage) error {
 				p.Entries = append(p.Entries, e)
 			}
 		}
-		key, version = l.NextKeyMarker, l.NextVersion
+		key, version = l.next.Key, l.next.Version
 		if key == "" {
 			return nil
 		}

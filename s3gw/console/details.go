@@ -46,8 +46,8 @@ func (v *visit) details() error {
 			return err
 		}
 		p.Entries = slices.DeleteFunc(p.Entries, func(e entry) bool { return e.Key != t.key })
-		if p.NextKeyMarker == t.key {
-			p.Next = link(folderURL(t.bucket, t.key)+"&versions", "after", t.key, "version", p.NextVersion)
+		if p.next.Key == t.key {
+			p.Next = link(folderURL(t.bucket, t.key)+"&versions", "after", t.key, "version", p.next.Version)
 		}
 	}
 	if p.Deleted = p.Object.Version == "" && len(p.Entries) > 0 && p.Entries[0].Deleted(); !p.Deleted {

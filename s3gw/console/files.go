@@ -99,8 +99,8 @@ func (v *visit) listByName(p *folderPage) (err error) {
 	}
 	p.Later = after != ""
 	p.listing, err = v.list(target{bucket: p.Bucket}, append(q, pageUnder(p.Prefix())...))
-	if next := p.NextContinuationToken + p.NextKeyMarker; next != "" { // a listing has one of them
-		p.Next = link(p.First(), "after", next, "version", p.NextVersion)
+	if next := p.next.Token + p.next.Key; next != "" { // a listing has one of them
+		p.Next = link(p.First(), "after", next, "version", p.next.Version)
 	}
 	return err
 }
@@ -121,7 +121,7 @@ func (v *visit) listSorted(p *folderPage, sort string) error {
 	var all listing
 	for token, more := "", true; more; more = token != "" {
 		l, err := v.list(target{bucket: p.Bucket}, under(p.Prefix(), "list-type", "2", "delimiter", "/", "continuation-token", token))
-		all.Folders, all.Entries, token = append(all.Folders, l.Folders...), append(all.Entries, l.Entries...), l.NextContinuationToken
+		all.Folders, all.Entries, token = append(all.Folders, l.Folders...), append(all.Entries, l.Entries...), l.next.Token
 		if p.TooLargeToSort = len(all.Folders)+len(all.Entries) > sortedMax; p.TooLargeToSort || err != nil {
 			return err
 		}

@@ -1,60 +1,34 @@
 package console
 
 import (
-	"encoding/xml"
-	"fmt"
 	"net/http"
-	"slices"
-	"time"
 
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/s3client"
 )
 
 // entry is an object, a version or a delete marker.
-type entry struct {
-	XMLName      xml.Name
-	Key          string
-	Version      string `xml:"VersionId"`
-	IsLatest     bool
-	LastModified time.Time
-	Size         int64
-	ETag         string
-}
+type entry s3client.Entry
 
 // Deleted reports whether the entry is a delete marker.
-func (e entry) Deleted() bool { return e.XMLName.Local == "DeleteMarker" }
+func (e entry) Deleted() bool { return e.DeleteMarker }
 
 // listing is a page of ListObjectsV2 or ListObjectVersions.
 type listing struct {
-	Folders []string `xml:"CommonPrefixes>Prefix"`
-	// Entries take every other element, which keeps versions and delete markers in order.
-	Entries               []entry `xml:",any"`
-	NextContinuationToken string
-	NextKeyMarker         string
-	NextVersion           string `xml:"NextVersionIdMarker"`
+	Folders []string
+	Entries []entry
+	next    s3client.Position
 }
 
 // list returns a page of a bucket. Keys travel URL-encoded, because XML cannot hold all of them.
-func (v *visit) list(b target, q s3.Query) (l listing, err error) {
+func (v *visit) list(b target, q s3.Query) (listing, error) {
 	q = append(q, params("encoding-type", "url")...)
-	if err := v.patiently(func() error { return v.call(request{method: http.MethodGet, target: b, query: q}, &l) }); err != nil {
-		return l, err
+	var page s3client.Page
+	err := v.patiently(func() error { return v.call(request{method: http.MethodGet, target: b, query: q}, &page) })
+	l := listing{Folders: page.Folders, next: page.Next}
+	for _, e := range page.Entries {
+		l.Entries = append(l.Entries, entry(e))
 	}
-	decode := func(key *string) {
-		text, ok := s3.Unescape(*key, false)
-		if !ok {
-			err = fmt.Errorf("the listing has a key that is not URL-encoded: %q", *key)
-		}
-		*key = text
-	}
-	l.Entries = slices.DeleteFunc(l.Entries, func(e entry) bool { return e.Key == "" })
-	for i := range l.Entries {
-		decode(&l.Entries[i].Key)
-	}
-	for i := range l.Folders {
-		decode(&l.Folders[i])
-	}
-	decode(&l.NextKeyMarker)
 	return l, err
 }
 

@@ -59,7 +59,7 @@ func (v *visit) undelete(t target) error {
 	switch {
 	case newest == 0:
 		return &failure{status: http.StatusConflict, message: "The object is not deleted."}
-	case newest < 0 && l.NextKeyMarker == t.key:
+	case newest < 0 && l.next.Key == t.key:
 		return &failure{status: http.StatusConflict, message: "The object has too many delete markers. Remove them with an S3 client."}
 	case newest < 0:
 		return &failure{status: http.StatusNotFound, message: "The object has no version to restore."}

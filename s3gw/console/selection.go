@@ -92,7 +92,7 @@ func (v *visit) objects(s selection, after string) iter.Seq2[entry, error] {
 						return
 					}
 				}
-				token = l.NextContinuationToken
+				token = l.next.Token
 			}
 		}
 	}

@@ -1,9 +1,10 @@
 // Package s3client sends signed requests to an S3 endpoint, for replication and for the commands.
 //
 // It signs with package sigv4, addresses buckets by path, streams bodies and follows no redirect.
-// It knows no S3 operation: callers build the calls and declare the documents that they read.
-// They also decide what may be repeated, with [Retry]. The benchmark and the tests have clients
-// of their own, so that they do not share a fault with the product.
+// It has types for the listings of objects, versions and buckets: see [Listing] and [ListBuckets]. For other
+// operations, callers build the calls and declare the documents that they read. They decide what may be
+// repeated, with [Retry]. The benchmark and the tests have clients of their own, so that they do not share a
+// fault with the product.
 package s3client
 
 import (

@@ -63,7 +63,7 @@ func sendForXML(cmd *cobra.Command, c *signed.Client, call signed.Call, into any
 
 type bucketRow struct {
 	Name    string `json:"name"`
-	Created string `json:"created" xml:"CreationDate"`
+	Created string `json:"created"`
 }
 
 func bucketListCommand() *cobra.Command {
@@ -75,23 +75,17 @@ func bucketListCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			all, err := s3client.ListBuckets(url.Values{"max-buckets": {"1000"}}, func(query url.Values, page any) error {
+				return sendForXML(cmd, c, signed.Call{Method: http.MethodGet, Query: query}, page)
+			})
+			if rejected, ok := errors.AsType[*signed.Error](err); ok {
+				return rejected
+			} else if err != nil {
+				return err
+			}
 			rows := []bucketRow{}
-			for query := (url.Values{"max-buckets": {"1000"}}); ; {
-				var page struct {
-					Buckets           []bucketRow `xml:"Buckets>Bucket"`
-					ContinuationToken string
-				}
-				if err := sendForXML(cmd, c, signed.Call{Method: http.MethodGet, Query: query}, &page); err != nil {
-					if rejected, ok := errors.AsType[*signed.Error](err); ok {
-						return rejected
-					}
-					return err
-				}
-				rows = append(rows, page.Buckets...)
-				if page.ContinuationToken == "" {
-					break
-				}
-				query.Set("continuation-token", page.ContinuationToken)
+			for _, b := range all.Buckets {
+				rows = append(rows, bucketRow{Name: b.Name, Created: b.CreationDate})
 			}
 			if wantsJSON(cmd) {
 				return ui.JSON(cmd.OutOrStdout(), map[string]any{"buckets": rows})

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strconv"
 	"time"
 
 	"ashlar/s3gw/replication/replicator"
@@ -24,11 +23,9 @@ const (
 	// copyBytesPerSecondMin extends callTimeout for a copy that is larger than a part.
 	copyBytesPerSecondMin = 1 << 20
 	attemptsMax           = 5
-	markerElement         = "DeleteMarker"
 )
 
-// bucket makes S3's calls. It reads their XML itself: AWS's SDK parts a listing into versions
-// and delete markers, and so loses their order.
+// bucket makes S3's calls.
 type bucket struct {
 	client       *signed.Client
 	name         string
@@ -37,13 +34,12 @@ type bucket struct {
 }
 
 type version struct {
-	XMLName      xml.Name
-	Key, ETag    string
-	ID           string `xml:"VersionId"`
-	LastModified time.Time
-	Size         int64
+	Key, ETag, ID string
+	DeleteMarker  bool
+	LastModified  time.Time
+	Size          int64
 	// StoredID is the id that orders the version, which a null version has too.
-	StoredID string `xml:"StoredId"`
+	StoredID string
 }
 
 // written is when the version was written. Listings have only seconds, and the id has the rest,
@@ -63,7 +59,7 @@ func (v *version) is(other *version) bool {
 // live reports whether there is an object. It accepts nil.
 func (v *version) live() bool { return v != nil && !v.marker() }
 
-func (v *version) marker() bool { return v.XMLName.Local == markerElement }
+func (v *version) marker() bool { return v.DeleteMarker }
 
 func (v *version) call(method string) signed.Call {
 	return signed.Call{Method: method, Key: v.Key, Query: url.Values{"versionId": {v.ID}}, Header: http.Header{}}
@@ -145,52 +141,33 @@ func (b *bucket) nextSecond(ctx context.Context) (time.Time, error) {
 
 // created returns the zero time if the access key's list of buckets does not tell.
 func (b *bucket) created(ctx context.Context) time.Time {
-	var first struct {
-		Name    string    `xml:"Buckets>Bucket>Name"`
-		Created time.Time `xml:"Buckets>Bucket>CreationDate"`
-	}
+	var first s3client.BucketList
 	service := bucket{client: b.client}
 	call := signed.Call{Method: http.MethodGet, Query: url.Values{"prefix": {b.name}, "max-buckets": {"1"}}}
-	if _, err := service.attempt(ctx, time.Minute, call, &first); err != nil || first.Name != b.name {
+	if _, err := service.attempt(ctx, time.Minute, call, &first); err != nil || len(first.Buckets) == 0 || first.Buckets[0].Name != b.name {
 		return time.Time{}
 	}
-	return first.Created
+	return first.Buckets[0].Created()
 }
 
 // list calls each with every version: by key, the newest first.
 func (b *bucket) list(ctx context.Context, prefix string, each func(*version) error) error {
-	q := url.Values{"versions": {""}, "prefix": {prefix}, "encoding-type": {"url"}, "max-keys": {strconv.Itoa(b.pageVersions)}}
-	for {
-		var page struct {
-			IsTruncated                        bool
-			NextKeyMarker, NextVersionIdMarker string
-			Elements                           []*version `xml:",any"`
-		}
-		_, err := b.do(ctx, signed.Call{Method: http.MethodGet, Query: q, Header: http.Header{replicator.AuthorsHeader: {"1"}}}, &page)
+	get := func(query url.Values, doc any) error {
+		_, err := b.do(ctx, signed.Call{Method: http.MethodGet, Query: query, Header: http.Header{replicator.AuthorsHeader: {"1"}}}, doc)
+		return err
+	}
+	for page, err := range (s3client.Listing{Versions: true, Prefix: prefix, MaxKeys: b.pageVersions}).Pages(get) {
 		if err != nil {
 			return fmt.Errorf("list versions: %w", err)
 		}
-		for _, v := range page.Elements {
-			if v.ID == "" {
-				continue
-			}
-			if v.Key, err = url.QueryUnescape(v.Key); err != nil {
-				return fmt.Errorf("list versions: %w", err)
-			}
+		for _, e := range page.Entries {
+			v := &version{Key: e.Key, ETag: e.ETag, ID: e.Version, DeleteMarker: e.DeleteMarker, LastModified: e.LastModified, Size: e.Size, StoredID: e.StoredID}
 			if err := each(v); err != nil {
 				return err
 			}
 		}
-		if !page.IsTruncated {
-			return nil
-		}
-		key, err := url.QueryUnescape(page.NextKeyMarker)
-		if err != nil || key == "" {
-			return fmt.Errorf("list versions: a truncated page has the NextKeyMarker %q", page.NextKeyMarker)
-		}
-		q.Set("key-marker", key)
-		q.Set("version-id-marker", page.NextVersionIdMarker)
 	}
+	return nil
 }
 
 func (b *bucket) removeMarker(ctx context.Context, v *version) error {

@@ -262,7 +262,7 @@ func evidenceOf(l *changes.Line, to time.Time) *evidence {
 func versionOf(key string, c *changes.Version) *version {
 	v := &version{Key: key, ID: c.ID, LastModified: c.Modified, Size: int64(c.Size)}
 	if c.DeleteMarker {
-		v.XMLName.Local = markerElement
+		v.DeleteMarker = true
 	} else {
 		v.ETag = `"` + c.ETag + `"`
 	}

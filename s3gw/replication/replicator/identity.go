@@ -58,17 +58,12 @@ func (t *Target) catalog(ctx context.Context, maxAge time.Duration) *catalog {
 	if c := t.listed.Load(); c != nil && time.Since(c.at) < maxAge {
 		return c
 	}
-	var doc struct {
-		Buckets []struct {
-			Name         string
-			CreationDate time.Time
-		} `xml:"Buckets>Bucket"`
-	}
+	var doc s3client.BucketList
 	h, err := t.do(ctx, "", request{method: http.MethodGet, document: &doc})
 	c := &catalog{at: time.Now(), created: map[string]string{}, ashlar: h.Get("Server") == "Ashlar"}
 	for _, b := range doc.Buckets {
-		if err == nil && b.CreationDate.Unix() > 0 {
-			c.created[b.Name] = b.CreationDate.UTC().Format(time.RFC3339Nano)
+		if err == nil && b.Created().Unix() > 0 {
+			c.created[b.Name] = b.Created().UTC().Format(time.RFC3339Nano)
 		}
 	}
 	if h != nil {

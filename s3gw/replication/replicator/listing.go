@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"net/url"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"ashlar/s3gw/internal/replication/transfer"
 	"ashlar/s3gw/s3"
+	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
 )
 
@@ -107,40 +105,14 @@ func (l *listing) versions(ctx context.Context) transfer.Listing[store.Object] {
 
 // listVersions is ListObjectVersions of the remote. The versions of a key are in any order.
 func (r *remote) listVersions(ctx context.Context, req store.VersionsRequest) (store.VersionsPage, error) {
-	type entry struct {
-		Key, ETag    string
-		ID           string `xml:"VersionId"`
-		IsLatest     bool
-		LastModified time.Time
-		Size         uint64
-	}
-	var doc struct {
-		IsTruncated                 bool
-		EncodingType, NextKeyMarker string
-		NextVersion                 string `xml:"NextVersionIdMarker"`
-		Version, DeleteMarker       []entry
-	}
-	q := url.Values{"versions": {""}, "encoding-type": {"url"}}
-	for name, value := range map[string]string{"prefix": req.Prefix, "key-marker": req.KeyAfter, "version-id-marker": req.VersionAfter} {
-		if value != "" {
-			q.Set(name, value)
-		}
-	}
-	if req.Max > 0 {
-		q.Set("max-keys", strconv.Itoa(req.Max))
-	}
-	_, err := r.do(ctx, request{method: http.MethodGet, query: q, document: &doc})
-	decoded := func(key string) string {
-		if text, ok := s3.Unescape(key, true); ok && doc.EncodingType == "url" {
-			return text
-		}
-		return key
-	}
-	page := store.VersionsPage{Truncated: doc.IsTruncated, LastKey: decoded(doc.NextKeyMarker), LastVersion: doc.NextVersion}
-	for i, e := range slices.Concat(doc.Version, doc.DeleteMarker) {
+	next := s3client.Listing{Versions: true, Prefix: req.Prefix, MaxKeys: req.Max, After: s3client.Position{Key: req.KeyAfter, Version: req.VersionAfter}}
+	var doc s3client.Page
+	_, err := r.do(ctx, request{method: http.MethodGet, query: next.Query(), document: &doc})
+	page := store.VersionsPage{Truncated: doc.Truncated, LastKey: doc.Next.Key, LastVersion: doc.Next.Version}
+	for _, e := range doc.Entries {
 		page.Objects = append(page.Objects, store.Object{
-			Key: decoded(e.Key), Version: e.ID, ETag: s3.CleanETag(e.ETag), Bytes: e.Size, Latest: e.IsLatest, Modified: e.LastModified,
-			DeleteMarker: i >= len(doc.Version),
+			Key: e.Key, Version: e.Version, ETag: s3.CleanETag(e.ETag), Bytes: uint64(e.Size), Latest: e.IsLatest, Modified: e.LastModified,
+			DeleteMarker: e.DeleteMarker,
 		})
 	}
 	slices.SortStableFunc(page.Objects, func(a, b store.Object) int { return strings.Compare(a.Key, b.Key) })

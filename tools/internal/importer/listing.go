@@ -3,7 +3,6 @@ package importer
 import (
 	"cmp"
 	"context"
-	"encoding/xml"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -20,7 +19,6 @@ import (
 )
 
 const (
-	deleteMarker = "DeleteMarker"
 	// checkPage is a prime, so that the check's pages end at other keys than the copy's.
 	checkPage  = 733
 	lookUpPage = 20
@@ -28,16 +26,15 @@ const (
 
 // version is an entry of a listing.
 type version struct {
-	XMLName      xml.Name
-	Key, ETag    string
-	ID           string `xml:"VersionId"`
-	IsLatest     bool
-	LastModified time.Time
-	Size         int64
+	Key, ETag, ID string
+	deleteMarker  bool
+	IsLatest      bool
+	LastModified  time.Time
+	Size          int64
 	// Author, Source and StoredID come from the destination. The null version has a stored id too.
 	Author   store.Author
 	Source   string
-	StoredID string `xml:"StoredId"`
+	StoredID string
 	// Plain is the digest of its attributes, if the destination says that it has no tags and no lock.
 	Plain string
 	// unlisted says that only a HEAD has shown it: its time has whole seconds, and older versions may exist.
@@ -46,7 +43,7 @@ type version struct {
 	changed time.Time
 }
 
-func (v *version) marker() bool { return v.XMLName.Local == deleteMarker }
+func (v *version) marker() bool { return v.deleteMarker }
 
 const (
 	// authorOther replaces the author of a version that was imported from another source.
@@ -121,12 +118,6 @@ func (l *listing) readAhead(ctx context.Context, group *errgroup.Group) {
 	})
 }
 
-type page struct {
-	Name, Prefix, EncodingType, NextKeyMarker, NextVersionIdMarker, NextContinuationToken string
-	IsTruncated                                                                           *bool
-	Entries                                                                               []version `xml:",any"` // versions and markers in their common order
-}
-
 // query returns the request for the next page, and the root element of its response.
 func (l *listing) query() (q url.Values, root string) {
 	root = "ListBucketResult"
@@ -167,7 +158,7 @@ func (l *listing) fetch(ctx context.Context) (err error) {
 		return err
 	}
 	q, root := l.query()
-	call, p := s3client.Call{Method: http.MethodGet, Bucket: l.bucket, Query: q}, page{}
+	call, p := s3client.Call{Method: http.MethodGet, Bucket: l.bucket, Query: q}, s3client.Page{}
 	if l.authors {
 		call.Header = http.Header{replicator.AuthorsHeader: {"1"}}
 	}
@@ -175,50 +166,42 @@ func (l *listing) fetch(ctx context.Context) (err error) {
 		return err
 	}
 	l.listings.Add(1)
-	if p.IsTruncated == nil || p.Name != "" && p.Name != l.bucketName(l.bucket) || p.Prefix != "" && l.prefix == "" {
+	if p.Bucket != "" && p.Bucket != l.bucketName(l.bucket) || p.Prefix != "" && l.prefix == "" {
 		return l.unexpected("a listing of the bucket " + l.bucketName(l.bucket))
 	}
-	decoded := func(key string) string {
-		if text, ok := s3.Unescape(key, true); ok && p.EncodingType == "url" {
-			return text
-		}
-		return key
-	}
 	var next position
-	for _, v := range p.Entries {
-		if v.Key == "" {
-			continue
+	for _, e := range p.Entries {
+		v := version{
+			Key: e.Key, ETag: s3.CleanETag(e.ETag), ID: cmp.Or(e.Version, store.NullVersion), deleteMarker: e.DeleteMarker,
+			IsLatest: e.IsLatest, LastModified: e.LastModified, Size: e.Size, Plain: e.Plain,
 		}
-		if !l.authors { // a source may send these fields too, but only the destination's count
-			v.Author, v.Source, v.StoredID = "", "", ""
+		if l.authors { // a source may send these fields too, but only the destination's count
+			v.Author, v.Source, v.StoredID = store.Author(e.Author), e.Source, e.StoredID
 		}
 		if l.authors && v.Source == "" {
 			return fmt.Errorf("%s %w", l.Endpoint, errOldGateway)
 		} else if l.authors && v.imported() && !l.isOwn(v.Source) {
 			v.Author = authorOther
 		}
-		v.Key, v.ETag, v.ID = decoded(v.Key), s3.CleanETag(v.ETag), cmp.Or(v.ID, store.NullVersion)
 		l.ahead = append(l.ahead, v)
 		next = position{key: v.Key, version: v.ID}
 	}
 	// The listing continues after the last entry, unless its method follows the markers of the response.
 	switch {
 	case l.method == objectsByToken:
-		next.token = p.NextContinuationToken
-	case !l.method.versions(), l.method == versionsByEntry && next.key != "", p.NextKeyMarker == "":
-	case p.NextKeyMarker == next.key: // Ceph encodes the keys, but not the marker
-		next.version = p.NextVersionIdMarker
+		next.token = p.Next.Token
+	case !l.method.versions(), l.method == versionsByEntry && next.key != "", p.Next.Key == "":
 	default:
-		next = position{key: decoded(p.NextKeyMarker), version: p.NextVersionIdMarker}
+		next = position{key: p.Next.Key, version: p.Next.Version}
 	}
-	if *p.IsTruncated && (next == position{} || next == l.after || next == l.earlier) {
+	if p.Truncated && (next == position{} || next == l.after || next == l.earlier) {
 		return fmt.Errorf("the listing of the %s does not advance after %q", l.side, l.after.key)
 	}
 	l.pages++
 	if l.pages&(l.pages-1) == 0 {
 		l.earlier = next
 	}
-	l.after, l.ended = next, !*p.IsTruncated
+	l.after, l.ended = next, !p.Truncated
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -66,26 +67,15 @@ type bucketList struct {
 }
 
 func (e *endpoint) listBuckets(ctx context.Context, prefix string) (list bucketList, err error) {
-	list.created = map[string]string{}
-	for token := ""; ; {
-		var page struct {
-			Buckets []struct{ Name, CreationDate string } `xml:"Buckets>Bucket"`
-			Owner   string                                `xml:"Owner>ID"`
-			Token   string                                `xml:"ContinuationToken"`
-		}
-		call := s3client.Call{Method: http.MethodGet, Query: optional("continuation-token", token, "prefix", prefix)}
-		if list.header, err = e.decode(ctx, call, "ListAllMyBucketsResult", &page); err != nil {
-			return list, err
-		}
-		for _, b := range page.Buckets {
-			list.created[b.Name] = b.CreationDate
-		}
-		list.owner = page.Owner
-		if page.Token == "" || page.Token == token {
-			return list, nil
-		}
-		token = page.Token
+	all, err := s3client.ListBuckets(optional("prefix", prefix), func(query url.Values, doc any) (err error) {
+		list.header, err = e.decode(ctx, s3client.Call{Method: http.MethodGet, Query: query}, "ListAllMyBucketsResult", doc)
+		return err
+	})
+	list.created, list.owner = map[string]string{}, all.Owner
+	for _, b := range all.Buckets {
+		list.created[b.Name] = b.CreationDate
 	}
+	return list, err
 }
 
 // survey lists the source's buckets, and finds out what kind of store it is.
@@ -277,7 +267,7 @@ func (b *bucket) current(ctx context.Context, name string) (*version, error) {
 		if h.Get("X-Amz-Delete-Marker") != "true" || h.Get("X-Amz-Version-Id") == "" || !b.versioned {
 			return nil, nil
 		}
-		v.XMLName.Local = deleteMarker
+		v.deleteMarker = true
 	} else if err != nil {
 		return nil, err
 	} else {

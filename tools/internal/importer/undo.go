@@ -456,7 +456,7 @@ func (u *undo) putBack(ctx context.Context, b *bucket, v *keptVersion, id store.
 	}
 	data := &version{Key: v.Data, ID: store.NullVersion}
 	if v.Marker {
-		data.XMLName.Local = deleteMarker
+		data.deleteMarker = true
 	} else if h, _, err := u.to.do(ctx, s3client.Call{Method: http.MethodHead, Bucket: u.bucket, Key: v.Data}); err != nil {
 		return fmt.Errorf("its kept copy cannot be read: %w", err)
 	} else {

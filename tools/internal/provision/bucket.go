@@ -2,6 +2,7 @@ package provision
 
 import (
 	"context"
+	"encoding/xml"
 	"errors"
 	"fmt"
 	"io"
@@ -293,26 +294,19 @@ func (c Cluster) send(ctx context.Context, call signed.Call) ([]byte, error) {
 }
 
 func (c Cluster) listBuckets(ctx context.Context) (map[string]bool, error) {
-	names := map[string]bool{}
-	for query := (url.Values{"max-buckets": {"1000"}}); ; {
+	all, err := s3client.ListBuckets(url.Values{"max-buckets": {"1000"}}, func(query url.Values, page any) error {
 		doc, err := c.send(ctx, signed.Call{Method: http.MethodGet, Query: query})
-		if err != nil {
-			return nil, err
+		if err == nil && xml.Unmarshal(doc, page) != nil {
+			return fmt.Errorf("%s does not list buckets: is it the S3 endpoint?", c.Gateway.Endpoint)
 		}
-		page, err := fromXML[struct {
-			XMLName           struct{} `xml:"ListAllMyBucketsResult"`
-			Names             []string `xml:"Buckets>Bucket>Name"`
-			ContinuationToken string
-		}](doc)
-		if err != nil {
-			return nil, fmt.Errorf("%s does not list buckets: is it the S3 endpoint?", c.Gateway.Endpoint)
-		}
-		for _, name := range page.Names {
-			names[name] = true
-		}
-		if page.ContinuationToken == "" {
-			return names, nil
-		}
-		query.Set("continuation-token", page.ContinuationToken)
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
+	names := map[string]bool{}
+	for _, b := range all.Buckets {
+		names[b.Name] = true
+	}
+	return names, nil
 }

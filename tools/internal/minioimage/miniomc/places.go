@@ -11,7 +11,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -140,13 +139,7 @@ func onServer(run func(*session, *server) error) func(*session) error {
 }
 
 // entry is an object, a file, or with a final slash a folder. Key is relative to what was listed.
-type entry struct {
-	Key, ETag, StorageClass string
-	VersionID               string `xml:"VersionId"`
-	Size                    int64
-	IsLatest                bool
-	LastModified            time.Time
-}
+type entry s3client.Entry
 
 func (e entry) isFolder() bool { return e.Key == "" || strings.HasSuffix(e.Key, "/") }
 
@@ -207,17 +200,12 @@ func (p place) walk(scope scope, visit func(entry) error) error {
 	case p.key != "":
 		return p.needBucket()
 	}
-	var doc struct {
-		Buckets []struct {
-			Name         string
-			CreationDate time.Time
-		} `xml:"Buckets>Bucket"`
-	}
-	if err := p.do(p.bucketCall(http.MethodGet), &doc); err != nil {
+	all, err := s3client.ListBuckets(nil, p.list)
+	if err != nil {
 		return err
 	}
-	for _, b := range doc.Buckets {
-		if err := p.descend(entry{Key: b.Name + "/", LastModified: b.CreationDate}, scope, visit); err != nil {
+	for _, b := range all.Buckets {
+		if err := p.descend(entry{Key: b.Name + "/", LastModified: b.Created()}, scope, visit); err != nil {
 			return err
 		}
 	}
@@ -258,49 +246,33 @@ func (p place) walkFiles(scope scope, visit func(entry) error) error {
 
 // walkPrefix passes keys without the part of the prefix up to its last slash.
 func (p place) walkPrefix(prefix string, scope scope, visit func(entry) error) error {
-	call := p.bucketCall(http.MethodGet, "prefix", prefix, "encoding-type", "url", "list-type", "2")
-	switch scope {
-	case oneLevel:
-		call.Query.Set("delimiter", "/")
-	case allVersions:
-		call.Query.Del("list-type")
-		call.Query.Set("versions", "")
+	listing := s3client.Listing{Versions: scope == allVersions, Prefix: prefix}
+	if scope == oneLevel {
+		listing.Delimiter = "/"
 	}
-	for {
-		var page struct {
-			Contents, Version, DeleteMarker      []entry
-			Folders                              []string `xml:"CommonPrefixes>Prefix"`
-			IsTruncated                          bool
-			NextContinuationToken, NextKeyMarker string
-			NextVersion                          string `xml:"NextVersionIdMarker"`
-		}
-		if err := p.do(call, &page); err != nil {
+	for page, err := range listing.Pages(p.list) {
+		if err != nil {
 			return err
 		}
-		entries := slices.Concat(page.Contents, page.Version, page.DeleteMarker)
 		for _, folder := range page.Folders {
-			entries = append(entries, entry{Key: folder, LastModified: time.Now()})
+			page.Entries = append(page.Entries, s3client.Entry{Key: folder, LastModified: time.Now()})
 		}
-		for _, e := range entries {
-			key, err := url.QueryUnescape(e.Key)
-			if err != nil || !strings.HasPrefix(key, prefix) {
+		for _, e := range page.Entries {
+			if !strings.HasPrefix(e.Key, prefix) {
 				return fmt.Errorf("the server lists the unexpected key %q", e.Key)
 			}
-			e.Key, e.ETag = key[strings.LastIndex(prefix, "/")+1:], strings.Trim(e.ETag, `"`)
-			if err := visit(e); err != nil {
+			e.Key, e.ETag = e.Key[strings.LastIndex(prefix, "/")+1:], strings.Trim(e.ETag, `"`)
+			if err := visit(entry(e)); err != nil {
 				return err
 			}
 		}
-		switch marker, err := url.QueryUnescape(page.NextKeyMarker); {
-		case err != nil || !page.IsTruncated:
-			return err
-		case scope == allVersions:
-			call.Query.Set("key-marker", marker)
-			call.Query.Set("version-id-marker", page.NextVersion)
-		default:
-			call.Query.Set("continuation-token", page.NextContinuationToken)
-		}
 	}
+	return nil
+}
+
+// list is the s3client.Get for p's bucket, or for the server if p names none.
+func (p place) list(query url.Values, doc any) error {
+	return p.do(s3client.Call{Method: http.MethodGet, Bucket: p.bucket, Query: query}, doc)
 }
 
 // collect lists a folder entirely, for a command that changes it.

@@ -54,7 +54,7 @@ func remove(s *session, p place) error {
 		if !hasAge(e) || !s.Has("recursive") && object.key != p.key {
 			return nil
 		}
-		return s.removeOne(object, e.VersionID)
+		return s.removeOne(object, e.Version)
 	})
 }
 
@@ -106,7 +106,7 @@ func removeBucket(s *session, p place) error {
 		return errors.New("it is not a bucket: use `mc rm --recursive --force`")
 	}
 	if s.Has("force") {
-		err := p.forPrefix(allVersions, func(object place, e entry) error { return object.delete(e.VersionID) })
+		err := p.forPrefix(allVersions, func(object place, e entry) error { return object.delete(e.Version) })
 		if s3client.CodeOf(err) == "NoSuchBucket" {
 			return nil
 		} else if err != nil {

@@ -125,23 +125,19 @@ func (r Remote) CheckOutside(ctx context.Context, cluster string) error {
 
 // list returns the names of the objects below the prefix that begin with start.
 func (r Remote) list(ctx context.Context, start string) (names []string, err error) {
-	query := url.Values{"list-type": {"2"}, "prefix": {r.key + start}}
-	for {
-		var page struct {
-			Contents              []struct{ Key string }
-			NextContinuationToken string
-		}
-		if _, err := r.at("").call(ctx, firstAttempts, s3client.Call{Method: http.MethodGet, Query: query}, &page); err != nil {
+	get := func(query url.Values, doc any) error {
+		_, err := r.at("").call(ctx, firstAttempts, s3client.Call{Method: http.MethodGet, Query: query}, doc)
+		return err
+	}
+	for page, err := range (s3client.Listing{Prefix: r.key + start}).Pages(get) {
+		if err != nil {
 			return nil, err
 		}
-		for _, o := range page.Contents {
-			names = append(names, strings.TrimPrefix(o.Key, r.key))
+		for _, e := range page.Entries {
+			names = append(names, strings.TrimPrefix(e.Key, r.key))
 		}
-		if next := page.NextContinuationToken; next == "" || next == query.Get("continuation-token") {
-			return names, nil
-		}
-		query.Set("continuation-token", page.NextContinuationToken)
 	}
+	return names, nil
 }
 
 // remove deletes the object, or what query names of it. It also cleans up after an interruption.

@@ -35,7 +35,7 @@ func (s *flakyStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("ETag", `"e`+q.Get("partNumber")+`"`)
 	switch {
 	case q.Has("list-type"):
-		fmt.Fprintf(w, "<R><Contents><Key>%s</Key></Contents></R>", strings.Join(slices.Sorted(maps.Keys(s.objects)), "</Key></Contents><Contents><Key>"))
+		fmt.Fprintf(w, "<R><IsTruncated>false</IsTruncated><Contents><Key>%s</Key></Contents></R>", strings.Join(slices.Sorted(maps.Keys(s.objects)), "</Key></Contents><Contents><Key>"))
 	case q.Has("uploads"):
 		s.parts = map[string][]byte{}
 		fmt.Fprint(w, "<R><UploadId>u</UploadId></R>")
