@@ -34,7 +34,7 @@ var exchangesMax = [...]int{shortCalls: 256, longCalls: 256, shortUploads: 1024,
 
 // pool has the HTTP connections to one host. An exchange runs in its caller's goroutine. An
 // http.Transport would hand each to two other goroutines and copy its payload, and could not keep a
-// connection out of use while its window is borrowed.
+// connection out of use while its window is borrowed. BenchmarkClient compares them.
 type pool struct {
 	dial  func(context.Context) (net.Conn, error)
 	slots [len(exchangesMax)]chan struct{} // one token for each exchange under way
