@@ -10,7 +10,6 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/census"
-	"ashlar/daemon/internal/level"
 	"ashlar/daemon/rollcall"
 	"ashlar/daemon/wire"
 	"ashlar/placement/health"
@@ -34,9 +33,6 @@ func (h *Host) CountStripes(ctx context.Context, req wire.CountRequest) (wire.Co
 
 // CheckStripes implements wire.Checker.
 func (h *Host) CheckStripes(ctx context.Context, request []byte) ([]byte, error) {
-	if string(request) == level.Probe {
-		return []byte(level.Reply), nil
-	}
 	return h.census.CheckStripes(ctx, request)
 }
 

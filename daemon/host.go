@@ -270,7 +270,7 @@ func (h *Host) start(ctx, run context.Context, opt Options) (err error) {
 	h.census = h.newCensus()
 	h.roll = rollcall.New(rollcall.Config{
 		Dir: filepath.Join(h.cfg.Dir, "rollcall"), Maps: h.place.Map, Heard: h.place.Heard, Dial: h.registry.Pieces, Missing: h.forgotten,
-		LastDataCheck: h.census.LastComplete, Ours: h.lookForOrphans, Seen: h.seen, Untried: h.untried, Shares: h.census.TakesPart,
+		LastDataCheck: h.census.LastComplete, Ours: h.lookForOrphans, Seen: h.seen, Untried: h.untried, SharesRebuilds: true,
 		Busy: h.hasClients, RebuildBegun: h.place.BeatNow,
 		TrashDue: (&trashed{host: h}).due, TempDir: h.cfg.Dir, TempSpace: h.tempSpace,
 		Settle: time.Duration(h.cfg.MissingAfter), Period: time.Duration(h.cfg.MissingPeriod), Log: h.log, FS: h.machine.FS,
@@ -479,7 +479,6 @@ func (h *Host) assemble(run context.Context, pool *buffer.Pool, rebuild *buffer.
 	h.coord = stripe.New(stripe.Config{
 		Local: h.id, Maps: h.place.Map, Dial: h.disksOf, LocalInProcess: true, Missed: repairs.Add, HandedOff: repairs.Add,
 		FlushMissed: repairs.Flush, Memory: memory, Cache: pool.Share(cacheBytes), Log: h.log, NoHedges: h.noHedges,
-		WideCells: func() bool { return h.place.Map().Supports(topology.Level3) },
 	})
 	h.Stripes = h.coord
 	h.serving.Store(h.coord)

@@ -41,7 +41,7 @@ func (t *trashed) refresh(ctx context.Context) {
 	t.read, t.writes = time.Now(), map[ashlar.WriteID]time.Time{}
 	add := func(e trash.Entry) {
 		for _, x := range e.Extents {
-			if x.Write == ashlar.JournalWrite { // a guard row: all stripes of the journal share this id
+			if x.Write == ashlar.JournalWrite { // the guard row of an earlier release: all stripes of the journal share this id
 				continue
 			}
 			t.writes[x.Write] = e.Dropped.Add(time.Duration(t.host.cfg.TrashGrace))

@@ -25,7 +25,7 @@ import (
 	"ashlar/placement/wire"
 )
 
-// keyAlerts has the settings and mutes. Members of versions 1 to 5 neither read nor change it.
+// keyAlerts has the settings and mutes.
 const keyAlerts = "ashlar-alerts"
 
 const alertsOp = "placement: alerts"
@@ -74,7 +74,12 @@ func (q alertQuorum) Store(ctx context.Context, value []byte, revision int64) er
 	return nil
 }
 
-func (q alertQuorum) Level() topology.Level { return q.Map().FeatureLevel() }
+func (q alertQuorum) Level() topology.Level {
+	if m := q.Map(); m != nil {
+		return m.Level
+	}
+	return 0
+}
 
 func (q alertQuorum) Encrypts() bool { return q.Map().HidesNames() }
 

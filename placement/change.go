@@ -1,8 +1,6 @@
 package placement
 
 import (
-	"time"
-
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/proto"
@@ -14,18 +12,9 @@ import (
 // A large map is not written again for every change. keyMap holds a base map, and keyChange the
 // difference between that and the newest map. Once the changes that were written add up to the
 // size of a full map, keyMap gets the newest map and keyChange is deleted.
-//
-// Members of the first release know only keyMap, and must not lead on an outdated map. So the
-// value of keyScheduler begins with changesPrefix for as long as there is a keyChange: they cannot
-// parse that claim, and make none of their own. Changes are written only while all members are
-// known to understand them. The full map is written when an older member is back, when a new
-// leader does not know the members' releases yet, and when nothing has changed for a while.
-const (
-	changesPrefix = "changes "
-	// wholeBytesMax is the size up to which maps are always written in full.
-	wholeBytesMax = 256 << 10
-	quiet         = 10 * time.Minute
-)
+
+// wholeBytesMax is the size up to which maps are always written in full.
+const wholeBytesMax = 256 << 10
 
 // newest returns the newest map after reading kv. The caller passes the keys in their order, and whole
 // keeps the value of keyMap between the calls.
@@ -42,17 +31,17 @@ func newest(kv *mvccpb.KeyValue, whole *[]byte) ([]byte, error) {
 }
 
 // plan returns how the next map is written, and what the claim knows once that is done.
-func (c *claim) plan(value []byte) (done func(rev int64), ops []clientv3.Op, asChange bool, err error) {
-	if c.wholeMax >= 0 && len(c.whole) > c.wholeMax {
+func (c *claim) plan(value []byte) (done func(rev int64), ops []clientv3.Op, err error) {
+	if len(c.whole) > c.wholeMax {
 		change, err := proto.Marshal(wire.Change(c.whole, value))
 		if err != nil {
-			return nil, nil, false, ashlar.E("placement: write map", c.member, ashlar.Internal, err)
+			return nil, nil, ashlar.E("placement: write map", c.member, ashlar.Internal, err)
 		}
 		if c.changed+len(change) < len(c.whole) {
 			ops = append(ops, clientv3.OpPut(keyChange, string(change)))
 			return func(rev int64) {
 				c.changeRev, c.encoded, c.changed = rev, value, c.changed+len(change)
-			}, ops, true, nil
+			}, ops, nil
 		}
 	}
 	ops = append(ops, clientv3.OpPut(keyMap, string(value)))
@@ -61,5 +50,5 @@ func (c *claim) plan(value []byte) (done func(rev int64), ops []clientv3.Op, asC
 	}
 	return func(rev int64) {
 		c.mapRev, c.changeRev, c.encoded, c.whole, c.changed = rev, 0, value, value, 0
-	}, ops, false, nil
+	}, ops, nil
 }

@@ -6,13 +6,10 @@ import (
 	"testing"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"ashlar"
 	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
-	"ashlar/placement/wire"
 )
 
 // plannedMap has 400 hosts, 7,500 disks and 65,536 groups.
@@ -47,7 +44,7 @@ func claimOf(t *testing.T, m *Member, term uint64) (*claim, *topology.Map) {
 }
 
 // TestOnePositionWritesLittle changes one position after the other at the planned size, counts the
-// bytes that the store is given, and reads them back as every kind of member would.
+// bytes that the store is given, and reads them back as a follower and as the next leader.
 func TestOnePositionWritesLittle(t *testing.T) {
 	integrationtest.Slow(t, "takes over a second")
 	t.Parallel()
@@ -60,7 +57,6 @@ func TestOnePositionWritesLittle(t *testing.T) {
 	if err := c.write(ctx, next, nil); err != nil {
 		t.Fatal(err)
 	}
-	c.wholeMax = wholeBytesMax
 	positions := racetest.Scaled(40, 3)
 	for n := range positions {
 		next.Epoch++
@@ -84,33 +80,8 @@ func TestOnePositionWritesLittle(t *testing.T) {
 		time.Sleep(10 * time.Millisecond)
 	}
 
-	// A member of the first release cannot claim it: it would lead on the previous map.
-	text, err := m.cli.Get(ctx, keyScheduler)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var other uint64
-	if _, err := fmt.Sscanf(string(text.Kvs[0].Value), "%d", &other); err == nil {
-		t.Errorf("the first release reads the claim %q as term %d", text.Kvs[0].Value, other)
-	}
-
-	// The next scheduler has everything, and writes the full map for older members.
-	c, have := claimOf(t, m, term+2)
-	if have.Epoch != next.Epoch || len(have.Groups[1600].Fills) != 1 {
+	if _, have := claimOf(t, m, term+2); have.Epoch != next.Epoch || len(have.Groups[1600].Fills) != 1 {
 		t.Fatalf("the next scheduler begins at epoch %d, not %d", have.Epoch, next.Epoch)
-	}
-	if err := c.put(ctx, c.encoded, nil); err != nil {
-		t.Fatal(err)
-	}
-	all, err := m.cli.Get(ctx, "ashlar/", clientv3.WithPrefix())
-	if err != nil || len(all.Kvs) != 2 || string(all.Kvs[0].Key) != keyMap {
-		t.Fatalf("%d keys, %v", len(all.Kvs), err)
-	}
-	if got, err := wire.Decode(all.Kvs[0].Value); err != nil || got.Epoch != next.Epoch {
-		t.Errorf("the whole map is %v", err)
-	}
-	if _, err := fmt.Sscanf(string(all.Kvs[1].Value), "%d", &other); err != nil || other != term+2 {
-		t.Errorf("the first release cannot read the claim %q", all.Kvs[1].Value)
 	}
 }
 

@@ -35,9 +35,6 @@ func (s *service) SetClass(ctx context.Context, req *wire.SetClassRequest) (*wir
 		return nil, wire.Refuse(ashlar.Invalid, "%v", err)
 	}
 	return atLeader(ctx, s, op, wire.Maintenance_SetClass_FullMethodName, req, &req.Forwarded, forwardPlanTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
-		if err := sched.requireRelease(op); err != nil {
-			return hostCommandReply(0, err)
-		}
 		return hostCommandReply(sched.obeyOperator(ctx, s.record, change.Name, "the storage class gets "+change.String(), func(m *state.Machine) error {
 			return m.SetClass(change, func(next *topology.Map) error { return groupsFit(next, 1) })
 		}))
@@ -48,9 +45,6 @@ func (s *service) SetClass(ctx context.Context, req *wire.SetClassRequest) (*wir
 func (s *service) SetMedium(ctx context.Context, req *wire.SetMediumRequest) (*wire.HostOrderReply, error) {
 	const op = "placement: set medium"
 	return atLeader(ctx, s, op, wire.Maintenance_SetMedium_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
-		if err := sched.requireRelease(op); err != nil {
-			return hostCommandReply(0, err)
-		}
 		disks := wire.Numbers[topology.DiskNum](req.GetDisks())
 		medium := topology.Medium(min(req.GetMedium(), 255))
 		text := fmt.Sprintf("the medium of %d disks is set to %v", len(disks), medium)

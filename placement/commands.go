@@ -222,11 +222,6 @@ func (s *service) SetMoves(ctx context.Context, req *wire.SetMovesRequest) (*wir
 		return nil, wire.Refuse(ashlar.Invalid, "%d bytes in a second are too few for repairs, which share them: want 1MiB or more", n)
 	}
 	return atLeader(ctx, s, "placement: set moves", wire.Placement_SetMoves_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.SetMovesReply, error) {
-		if req.GetPaused() || req.GetBytes() != 0 {
-			if err := sched.requireMembers("placement: set moves", topology.Level2); err != nil {
-				return nil, err
-			}
-		}
 		epoch, err := sched.obeyOperator(ctx, s.record, "", movesEvent(req), func(m *state.Machine) error {
 			now := m.Map().Settings
 			if req.Bytes != nil {

@@ -83,8 +83,7 @@ type Config struct {
 	again, wasRemoved bool
 
 	quota    int64 // for tests; zero: engineBytesMax
-	wholeMax int   // for tests; zero: wholeBytesMax, negative: a member that knows no changes
-	noMarks  bool  // for tests: a member of version 4
+	wholeMax int   // for tests; zero: wholeBytesMax
 
 	joinedWithin time.Duration // for tests; zero: the constant
 }

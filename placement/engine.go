@@ -111,7 +111,7 @@ func startEngine(ctx context.Context, cfg *Config, joined []*wire.QuorumMember, 
 // it did, and what needs it.
 func (m *Member) begin(joined []*wire.QuorumMember) (err error) {
 	var linked *marks.Mark
-	if joined == nil && hasLog(&m.cfg) && !m.cfg.noMarks && !m.recovering.Load() {
+	if joined == nil && hasLog(&m.cfg) && !m.recovering.Load() {
 		m.linkStore() // a snapshot can arrive as soon as the engine listens
 		linked = m.stored.Load()
 	}
@@ -139,10 +139,8 @@ func (m *Member) begin(joined []*wire.QuorumMember) (err error) {
 	}
 	m.tending.Go(m.tend)
 	m.tending.Go(m.electAlone)
-	if !m.cfg.noMarks {
-		m.tending.Go(m.compareMarks)
-		m.tending.Go(func() { m.keepStore(linked) })
-	}
+	m.tending.Go(m.compareMarks)
+	m.tending.Go(func() { m.keepStore(linked) })
 	return nil
 }
 

@@ -31,9 +31,6 @@ func (m *Member) links(others []string, do func(types.ID)) {
 // WriteChanges lets the member write changes of maps of any size.
 func (c *Config) WriteChanges() { c.wholeMax = 1 }
 
-// KnowNoChanges makes the member answer as one of the first release does.
-func (c *Config) KnowNoChanges() { c.wholeMax = -1 }
-
 // HasChange reports whether the member's store has a map that is not whole.
 func (m *Member) HasChange(ctx context.Context) (bool, error) {
 	got, err := m.cli.Get(ctx, keyChange)
@@ -48,9 +45,6 @@ func (m *Member) PeerURLs() (all []string) {
 	}
 	return all
 }
-
-// KnowNoMarks makes the member behave as one of version 4 does.
-func (c *Config) KnowNoMarks() { c.noMarks = true }
 
 // MarkedLeader returns the leader in the member's mark.
 func (m *Member) MarkedLeader(ctx context.Context) (string, error) {
@@ -106,7 +100,7 @@ func (m *Member) Commit() uint64 { return m.etcd.Server.CommittedIndex() }
 // Remembers reports whether the member knows that another has acknowledged an entry.
 func (m *Member) Remembers(name string, index uint64) bool {
 	id, _ := m.memberID(name)
-	return m.cfg.noMarks || m.acknowledged.with(nil)[id] >= index
+	return m.acknowledged.with(nil)[id] >= index
 }
 
 // Advice returns the remedy that the member's status names, or "".

@@ -122,12 +122,10 @@ func TestLeaderDies(t *testing.T) {
 		st := status(t, c)
 		return st.Placement == health.Placement{Voting: 2, Members: 3, Leader: q.members[now].Name()} && raised(st, health.QuorumDegraded)
 	})
-	// This takes one epoch: the new leader does not know the release of the dead member.
-	wait(t, c, "partition moves wait", func(m *topology.Map) bool { return !m.PartitionsMove })
 	hosts[1].stop()
 	m := wait(t, c, "b2 is down", func(m *topology.Map) bool { return hostState(m, "b2") == topology.HostDown })
-	if m.Epoch != before.Epoch+2 {
-		t.Errorf("epoch %d, want %d: the change of leaders changed more of the map", m.Epoch, before.Epoch+2)
+	if m.Epoch != before.Epoch+1 {
+		t.Errorf("epoch %d, want %d: the change of leaders changed more of the map", m.Epoch, before.Epoch+1)
 	}
 	q.start(old)
 	await(t, q.members[old].Ready(), "the killed member is back")

@@ -10,52 +10,40 @@ import (
 // fields that it cannot read. Every release parses keyScheduler before it leads, so the format
 // is stored there, as a prefix that older releases fail to parse, in the transaction that
 // writes the map. They log the value, so it ends with the remedy.
-//
-//	format  prefix       leads
-//	1       none         every release
-//	2       "changes "   version 2 and later
-//	3       "format 3 "  version 3 and later
-//	4       "format 4 "  version 3 and later
-//	5       "format 5 "  version 3 and later
-//	6       "format 6 "  version 4 and later
-//	7       "format 7 "  version 5 and later
-//	8       "format 8 "  version 7 and later
-var claimFormats = map[int]struct{ prefix, remedy string }{
-	topology.FormatMoves: {changesPrefix, "version 1 cannot use this cluster map: start a newer release, " +
-		"let moves finish, resume them, set their budget to the default, and cancel drains"},
-	topology.FormatMaintenance: {"format 3 ", "versions 1 and 2 cannot use this cluster map: start a newer release, " +
-		"and end the maintenance of all hosts"},
-	topology.FormatRecovery: {"format 4 ", "versions 1 and 2 cannot use this cluster map: start a newer release, " +
-		"and let ashlar recover finish"},
-	topology.FormatClasses:    {"format 5 ", "versions 1 and 2 cannot use this cluster map: start a newer release"},
-	topology.FormatGeneration: {"format 6 ", "versions 1 to 3 cannot use this cluster map: start a newer release"},
-	topology.FormatStored:     {"format 7 ", "versions 1 to 4 would misread the metadata of this cluster: start a newer release"},
-	topology.FormatKeys:       {"format 8 ", "versions 1 to 6 cannot read the data disks of this cluster: start a newer release"},
+type claimFormat struct{ prefix, remedy string }
+
+var (
+	// formatShared is the newest one that version 6 parses. Version 5 does too, but no service accepts its maps.
+	formatShared = claimFormat{"format 7 ", "versions 1 to 5 cannot run this cluster: stop all services, and start the newer release"}
+	// formatKeys is that of a map whose Map.Stored rules out version 6, which would drop Map.Keys.
+	formatKeys = claimFormat{"format 8 ", "versions 1 to 6 cannot read the data disks of this cluster: start a newer release"}
+)
+
+// formerPrefixes are those that earlier releases have stored, besides none.
+var formerPrefixes = []string{"changes ", "format 3 ", "format 4 ", "format 5 ", "format 6 "}
+
+// formatOf returns the format that a member must know to change a map.
+func formatOf(m *topology.Map) claimFormat {
+	if m.Stored.LevelMin() >= topology.Level7 {
+		return formatKeys
+	}
+	return formatShared
 }
 
-// cutFormat splits a value of keyScheduler into its format and the mandate.
-func cutFormat(value []byte) (format int, rest []byte) {
-	for format, f := range claimFormats {
-		if rest, ok := bytes.CutPrefix(value, []byte(f.prefix)); ok {
-			return format, rest
+// cutFormat splits a value of keyScheduler into the mandate and the format that its successor gets.
+func cutFormat(value []byte) (_ claimFormat, rest []byte) {
+	if rest, ok := bytes.CutPrefix(value, []byte(formatKeys.prefix)); ok {
+		return formatKeys, rest
+	}
+	for _, prefix := range append([]string{formatShared.prefix}, formerPrefixes...) {
+		if rest, ok := bytes.CutPrefix(value, []byte(prefix)); ok {
+			return formatShared, rest
 		}
 	}
-	return topology.FormatFirst, value
+	return formatShared, value
 }
 
 // value is what keyScheduler holds for a format.
-func (m mandate) value(member string, format int) string {
-	f, ok := claimFormats[format]
-	if !ok {
-		return m.text(member)
-	}
+func (m mandate) value(member string, f claimFormat) string {
 	return f.prefix + m.text(member) + "\n" + f.remedy
-}
-
-// needs returns the format that keyScheduler must name, with or without a keyChange.
-func (c *claim) needs(change bool) int {
-	if change {
-		return max(c.mapFormat, topology.FormatMoves)
-	}
-	return c.mapFormat
 }

@@ -10,64 +10,33 @@ import (
 	"ashlar/placement/topology"
 )
 
-// TestOlderReleasesCannotLeadOnNewerMaps reads the claim as versions 1 and 2 do.
-func TestOlderReleasesCannotLeadOnNewerMaps(t *testing.T) {
+func TestTheClaimNamesTheFormatOfTheMap(t *testing.T) {
 	t.Parallel()
 	m := lead(t, alone(t))
-	leads := func(when string, v1, v2 bool) {
-		t.Helper()
-		got, err := m.cli.Get(t.Context(), keyScheduler)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, first := parseMandate(got.Kvs[0].Value)
-		_, second := parseMandate(bytes.TrimPrefix(got.Kvs[0].Value, []byte("changes ")))
-		if (first == nil) != v1 || (second == nil) != v2 {
-			t.Errorf("%s: the claim is %q", when, got.Kvs[0].Value)
-		}
-	}
-	do := func(f func(*state.Machine) error) {
+	want := func(prefix string, change func(*state.Machine)) {
 		t.Helper()
 		for begun := time.Now(); m.sched.Load() == nil && time.Since(begun) < time.Minute; {
 			time.Sleep(10 * time.Millisecond)
 		}
-		if _, err := m.sched.Load().obey(t.Context(), f); err != nil {
+		if _, err := m.sched.Load().obey(t.Context(), func(s *state.Machine) error { change(s); return nil }); err != nil {
 			t.Fatal(err)
 		}
+		got, err := m.cli.Get(t.Context(), keyScheduler)
+		if err != nil || !bytes.HasPrefix(got.Kvs[0].Value, []byte(prefix)) {
+			t.Errorf("the claim is %v, want %q: %v", got, prefix, err)
+		}
 	}
-	maintain := func(d time.Duration) {
-		do(func(s *state.Machine) error { return s.Maintain(time.Now(), []string{"a1"}, d) })
-	}
-	moves := func(bytes uint64, paused bool) {
-		do(func(s *state.Machine) error { s.SetMoves(bytes, paused); return nil })
-	}
-	do(func(s *state.Machine) error {
-		_, err := s.Heartbeat(time.Now(), state.Heartbeat{Name: "a1", Zone: "a"})
-		return err
-	})
-	leads("at rest", true, true)
-	maintain(time.Hour)
-	leads("in maintenance", false, false)
-	moves(0, true)
-	maintain(0)
-	leads("paused", false, true)
-	moves(1<<20, false)
-	leads("with a budget", false, true)
+	want("format 7 ", func(s *state.Machine) { s.RecordFormats(topology.StoresCompression) })
+	want("format 8 ", func(s *state.Machine) { s.RecordFormats(topology.StoresRateLimits) })
+}
 
-	// Version 2 stores such a map under a claim that version 1 can read.
-	do(func(*state.Machine) error {
-		_, err := m.cli.Put(t.Context(), keyScheduler, mandate{1, 1}.text("p1"))
-		return err
-	})
-	old := m.sched.Load()
-	if _, err := old.obey(t.Context(), func(s *state.Machine) error { s.SetMoves(0, true); return nil }); err == nil {
-		t.Fatal("the scheduler wrote without its claim")
+func TestTheClaimOfEachReleaseIsRead(t *testing.T) {
+	for _, prefix := range []string{"", "changes ", "format 3 ", "format 4 ", "format 5 ", "format 6 ", "format 7 ", "format 8 "} {
+		format, rest := cutFormat([]byte(prefix + mandate{3, 4}.text("p1") + "\nthe remedy"))
+		if got, err := parseMandate(rest); err != nil || got != (mandate{3, 4}) || (format == formatKeys) != (prefix == "format 8 ") {
+			t.Errorf("%q: %v in %q, %v", prefix, got, format.prefix, err)
+		}
 	}
-	<-old.ended
-	do(func(*state.Machine) error { return nil })
-	leads("taken over from version 2", false, true)
-	moves(0, false)
-	leads("at rest again", true, true)
 }
 
 func TestMembersOnHosts(t *testing.T) {

@@ -85,7 +85,7 @@ func TestHistoryOutlivesMembers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	m.sched.Load().leaveWhole(t.Context()) // as Stop does, which waits for a moment only
+	m.sched.Load().saveAtStop(t.Context()) // as Stop does, which waits for a moment only
 	m.Stop()
 	m = lead(t, cfg)
 	h, err := c.History(t.Context())

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"ashlar"
+	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
 
@@ -199,28 +200,12 @@ func (m *Member) askOnce(ctx context.Context, name string, connect bool) standin
 	case isRejection(err):
 		s.err = m.rejectionError(err)
 	case status.Code(err) == codes.Unimplemented:
-		return firstRelease(ctx, s, rpc)
+		s.wait = "it runs a release before version 6: " + topology.UpgradeAdvice
 	case err != nil: // silent
 	default:
 		s.blank, s.wait, s.established = reply.GetBlank(), reply.GetWait(), reply.GetEstablished()
 		s.may = !s.blank && s.wait == ""
 	}
-	return s
-}
-
-// firstRelease asks a member that knows nothing of joining for its map. One
-// without hosts is as good as none: no id was given out.
-func firstRelease(ctx context.Context, s standing, rpc wire.PlacementClient) standing {
-	stream, err := rpc.Watch(ctx, &wire.WatchRequest{})
-	if err != nil {
-		return s
-	}
-	reply, err := stream.Recv()
-	if err == nil && len(reply.GetMap().GetHosts()) > 0 {
-		s.wait = "it runs an older version, which cannot say whether this member was in the quorum: upgrade it"
-		return s
-	}
-	s.blank = err == nil || status.Code(err) == codes.DeadlineExceeded // nothing to send
 	return s
 }
 

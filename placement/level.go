@@ -2,9 +2,7 @@ package placement
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
 
 	"ashlar"
 	"ashlar/placement/health"
@@ -12,20 +10,17 @@ import (
 	"ashlar/placement/wire"
 )
 
-// memberLevel returns the feature level of the member that sent a reply.
+// memberLevel returns the level of the member that sent a reply. It is not 0, although versions 1 to 3 report none.
 func memberLevel(reply *wire.PingReply) topology.Level {
-	if !reply.GetChanges() {
-		return topology.Level1
-	}
-	return wire.ToService(reply.GetService()).FeatureLevel()
+	return max(topology.Level(reply.GetService().GetLevel()), 1)
 }
 
-// lowestLevel returns the lowest feature level of the members and of the gateways that they
+// lowestLevel returns the lowest level of the members and of the gateways that they
 // serve, and whether every member has reported. An offline member counts with its last report.
 func (s *scheduler) lowestLevel() (lowest topology.Level, complete bool) {
 	lowest, complete = topology.CurrentLevel(), true
 	for _, w := range s.watching() {
-		lowest = min(lowest, wire.ToService(w).FeatureLevel())
+		lowest = min(lowest, topology.Level(w.GetLevel()))
 	}
 	for _, level := range s.memberLevels() {
 		if level == 0 {
@@ -50,88 +45,39 @@ func (s *scheduler) memberLevels() map[string]topology.Level {
 	return all
 }
 
-// membersBelow names the running members below a level, in order.
-func (s *scheduler) membersBelow(level topology.Level) (names []string) {
-	s.pings.Lock()
-	defer s.pings.Unlock()
-	for name, reply := range s.pings.reply {
-		if reply != nil && memberLevel(reply) < level {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
-// doubtfulMember names a member that is not known to read FormatClasses, unless the map has that
-// format already. There is no way back from it, so a member that is offline counts.
-func (s *scheduler) doubtfulMember() string {
-	if v := s.view.Load(); v != nil && v.m.Format() >= topology.FormatClasses {
-		return ""
-	}
-	levels := s.memberLevels()
-	for _, name := range s.m.names() {
-		if level, other := levels[name]; other && level < topology.Level3 {
-			return name
-		}
-	}
-	return ""
-}
-
-// requireMembers rejects a command whose effect a running member below a level would forget.
-func (s *scheduler) requireMembers(op string, level topology.Level) error {
-	if older := s.membersBelow(level); len(older) > 0 {
-		return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("placement member %s runs an older release, which would forget this: upgrade it first", older[0]))
-	}
-	return nil
-}
-
-// requireRelease rejects a command whose effect a running member, host or gateway of version 1
-// or 2 would misread.
-func (s *scheduler) requireRelease(op string) error {
-	if err := s.requireMembers(op, topology.Level3); err != nil {
-		return err
-	}
-	if name := s.doubtfulMember(); name != "" {
-		return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("placement member %s is offline and may run an older release: start, replace or remove it first", name))
-	}
-	v := s.view.Load()
-	all := s.services(v.facts.Services, v.m)
-	// A host that was not heard yet is not listed.
-	if i := slices.IndexFunc(all, func(x health.Service) bool { return x.FeatureLevel() < topology.Level3 }); i >= 0 {
-		return ashlar.E(op, "", ashlar.Denied, fmt.Errorf("%v runs an older release, which would misread this: upgrade it first", all[i]))
-	}
-	return nil
-}
-
-// admitWatcher keeps a map from a service that would misread it or the metadata. A command has no
-// role, and rejects the rows that it cannot read. Version 1 does not say what it is.
-func (m *Member) admitWatcher(ctx context.Context, who *wire.Service, current *topology.Map) error {
-	if current == nil {
-		return nil
-	}
-	level, needed := wire.ToService(who).FeatureLevel(), topology.Level1
-	switch {
-	case who == nil, who.GetRole() == string(wire.RoleGateway):
-		needed = current.Stored.GatewayLevelMin()
-	case who.GetRole() == string(wire.RoleStorage):
-		needed = current.Stored.HostLevelMin()
+// admit rejects a service whose release would misread the map or the metadata, and has the status name it.
+// A command has no role, and itself rejects the rows that it cannot read.
+func (m *Member) admit(op string, who health.Service, current *topology.Map) error {
+	var stored topology.StoredFormats
+	if current != nil && who.Role != "" {
+		stored = current.Stored
 	}
 	var why error
 	switch {
-	case level < topology.Level3 && current.Format() >= topology.FormatClasses:
-		why = errors.New(claimFormats[topology.FormatClasses].remedy)
-	case level < needed:
-		why = fmt.Errorf("version %d would misread the metadata, which has %v: start a newer release", level, current.Stored)
+	case who.Level < topology.LevelMin:
+		why = fmt.Errorf("the cluster runs version %d, which cannot run beside a release before version %d: %s",
+			topology.CurrentLevel(), topology.LevelMin, topology.UpgradeAdvice)
+	case who.Level < who.LevelMin(stored):
+		why = fmt.Errorf("version %d would misread the metadata, which has %v: start a newer release", who.Level, stored.OfThisRelease())
 	default:
 		return nil
 	}
-	if who == nil {
-		m.rejected.add(health.Service{Name: hostOnly(wire.CallerAddr(ctx))})
-	} else if who.GetRole() != "" { // no command
-		m.rejected.add(wire.ToService(who))
+	if who.Name != "" {
+		m.rejected.add(who)
 	}
-	return ashlar.E("placement: watch", "", ashlar.Denied, why)
+	return ashlar.E(op, who.Name, ashlar.Denied, why)
+}
+
+// admitWatcher is admit for a caller of Watch. Version 1 does not say what it is.
+func (m *Member) admitWatcher(ctx context.Context, who *wire.Service, current *topology.Map) error {
+	s := wire.ToService(who)
+	switch {
+	case who == nil:
+		s.Name = hostOnly(wire.CallerAddr(ctx))
+	case s.Role == "":
+		s.Name = "" // a command is no part of the status
+	}
+	return m.admit("placement: watch", s, current)
 }
 
 // electedLevel returns the member that was elected, and its level if it is another one and responds.

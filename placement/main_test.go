@@ -2,7 +2,6 @@ package placement_test
 
 import (
 	"flag"
-	"os"
 	"runtime/debug"
 	"testing"
 
@@ -12,9 +11,6 @@ import (
 // TestMain raises the default of -parallel, because these tests mostly wait. Many more would
 // wait too long for their members, whose engines start one after the other.
 func TestMain(m *testing.M) {
-	if text := os.Getenv(memberVariable); text != "" {
-		runMember(text)
-	}
 	if err := flag.Set("test.parallel", racetest.Scaled("14", "4")); err != nil {
 		panic(err)
 	}

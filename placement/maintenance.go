@@ -113,9 +113,6 @@ func (s *service) Maintain(ctx context.Context, req *wire.MaintainRequest) (*wir
 		d, text := time.Duration(req.GetDurationNanos()), "maintenance ends"
 		if d != 0 {
 			text = fmt.Sprintf("maintenance begins, for %v", d)
-			if err := sched.requireMembers(op, topology.Level3); err != nil {
-				return hostCommandReply(0, err)
-			}
 		}
 		return hostCommandReply(sched.obeyOperator(ctx, s.record, strings.Join(req.GetHosts(), ","), text, func(m *state.Machine) error {
 			return m.Maintain(time.Now(), req.GetHosts(), d)

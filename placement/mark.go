@@ -3,7 +3,6 @@ package placement
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
@@ -12,12 +11,9 @@ import (
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"ashlar"
-	"ashlar/placement/health"
 	"ashlar/placement/internal/marks"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
@@ -197,29 +193,8 @@ func (m *Member) askMark(name string, self *marks.Member) *marks.Mark {
 		return nil
 	}
 	mark, err := marks.NewMarksClient(conn).ReadMark(ctx, self)
-	if status.Code(err) == codes.Unimplemented {
-		mark = m.legacyMark(ctx, name, wire.NewPlacementClient(conn))
-	}
-	if mark.GetName() != name {
+	if err != nil || mark.GetName() != name {
 		return nil
-	}
-	return mark
-}
-
-// legacyMark makes a mark of what version 4 and older releases report.
-func (m *Member) legacyMark(ctx context.Context, name string, rpc wire.PlacementClient) *marks.Mark {
-	mark := &marks.Mark{Name: name, Legacy: true}
-	if m.Leader() != "" { // the rest only matters to a member that is not part of a working quorum
-		return mark
-	}
-	ping, err := rpc.Ping(ctx, &wire.PingRequest{})
-	if err != nil {
-		return nil
-	}
-	mark.Leader = ping.GetLeader()
-	var st health.Status
-	if reply, err := rpc.Status(ctx, &wire.StatusRequest{Recent: true}); err == nil && json.Unmarshal(reply.GetStatus(), &st) == nil {
-		mark.Epoch = uint64(st.Epoch)
 	}
 	return mark
 }

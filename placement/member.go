@@ -268,9 +268,7 @@ func (m *Member) open() (err error) {
 	wire.RegisterDisksServer(audit, &service{m: m})
 	wire.RegisterAlertsServer(audit, &service{m: m})
 	m.tending.Go(func() { m.alerts.Run(m.ctx) })
-	if !m.cfg.noMarks {
-		marks.RegisterMarksServer(m.server, markService{m: m})
-	}
+	marks.RegisterMarksServer(m.server, markService{m: m})
 	state, err := hasState(&m.cfg)
 	if err != nil {
 		return err
@@ -390,7 +388,7 @@ func (m *Member) handOver() {
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, handOverMax)
 	defer cancel()
-	sched.leaveWhole(ctx)
+	sched.saveAtStop(ctx)
 	for _, other := range sched.members(time.Now()) {
 		id, known := m.memberID(other.Name)
 		if !other.Voting || other.Name == m.cfg.Name || !known {

@@ -24,9 +24,6 @@ func (s *service) RecoverShard(ctx context.Context, req *wire.RecoverShardReques
 		if err != nil || run.IsZero() {
 			return nil, ashlar.E(op, "", ashlar.Invalid, errors.New("the recovery has no id"))
 		}
-		if err := sched.requireMembers(op, topology.Level3); err != nil {
-			return hostCommandReply(0, err)
-		}
 		text, do := "is being recovered from the data disks", func(m *state.Machine) error { return m.ImportShard(time.Now(), shard, run) }
 		if survivor := ashlar.ReplicaID(req.GetSurvivor()); survivor != 0 && req.GetSurvivorHost() != 0 {
 			v := topology.Replica{ID: survivor, Host: ashlar.HostID(req.GetSurvivorHost())}

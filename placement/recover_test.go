@@ -83,15 +83,6 @@ func TestEachRequestRecoversAShardInItsWay(t *testing.T) {
 	}
 }
 
-func TestNoShardIsRecoveredBesideAnOlderMember(t *testing.T) {
-	leader, run := newCommanded(t), ashlar.ID{1}
-	leader.sched.pings.reply = map[string]*wire.PingReply{"p2": {}}
-	reply, err := leader.RecoverShard(t.Context(), &wire.RecoverShardRequest{Run: run[:]})
-	if !strings.Contains(reply.GetRejected(), "p2 runs an older release") || leader.text != "" {
-		t.Errorf("%v after the command %q: %v", reply, leader.text, err)
-	}
-}
-
 func TestAMalformedMapIsNotAdopted(t *testing.T) {
 	leader := newCommanded(t)
 	if _, err := leader.AdoptMap(t.Context(), &wire.AdoptMapRequest{Map: &wire.Map{Cluster: []byte{1}}}); err == nil || leader.text != "" {

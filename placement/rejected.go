@@ -22,7 +22,7 @@ type rejected struct {
 }
 
 func (r *rejected) add(s health.Service) {
-	s = health.Service{Role: s.Role, Name: s.Name, Version: s.Version, MapFormat: s.MapFormat, Level: s.Level}
+	s = health.Service{Role: s.Role, Name: s.Name, Version: s.Version, Level: s.Level}
 	r.Lock()
 	defer r.Unlock()
 	if r.at == nil {

@@ -160,7 +160,7 @@ func TestRemovedHostLosesAccess(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	watch, err := wire.NewPlacementClient(conn).Watch(t.Context(), &wire.WatchRequest{}, grpc.WaitForReady(true))
+	watch, err := wire.NewPlacementClient(conn).Watch(t.Context(), &wire.WatchRequest{Service: &wire.Service{Level: uint32(topology.CurrentLevel())}}, grpc.WaitForReady(true))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,8 +10,6 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"ashlar"
 	"ashlar/placement/wire"
@@ -83,34 +81,10 @@ func (m *Member) add(ctx context.Context, name string, at addresses, record *com
 	if len(names) >= membersMax {
 		return wire.Refuse(ashlar.Denied, "the quorum has %d members, which is the maximum", len(names))
 	}
-	if err := m.allReadRoster(ctx); err != nil {
-		return err
-	}
 	if err := m.writeRoster(ctx, seen, name, &at, record); err != nil {
 		return wire.Refuse(ashlar.Unavailable, "%s cannot be added now: %v", name, err)
 	}
 	m.log.Info("a member was added to the quorum", "name", name, "rpc", at.RPC)
-	return nil
-}
-
-// allReadRoster rejects a change while an older member runs: as the leader it would count
-// the members of its own file.
-func (m *Member) allReadRoster(ctx context.Context) error {
-	for _, name := range m.names() {
-		if name == m.cfg.Name || m.member(name) == nil {
-			continue
-		}
-		conn, err := m.peerConn(name)
-		if err != nil {
-			return wire.Status(err)
-		}
-		ctx, cancel := context.WithTimeout(ctx, runsTimeout)
-		_, err = wire.NewMembershipClient(conn).Members(ctx, &wire.MembersRequest{})
-		cancel()
-		if status.Code(err) == codes.Unimplemented {
-			return wire.Refuse(ashlar.Denied, "%s runs an older release: upgrade all placement members first", name)
-		}
-	}
 	return nil
 }
 
@@ -130,9 +104,6 @@ func (s *service) RemoveMember(ctx context.Context, req *wire.RemoveMemberReques
 		return nil, wire.Refuse(ashlar.Invalid, "the quorum has no member %q, it has %s", name, strings.Join(m.names(), ", "))
 	case name == m.cfg.Name:
 		return nil, wire.Refuse(ashlar.Unavailable, "%s cannot remove itself: ask another member", name)
-	}
-	if err := m.allReadRoster(ctx); err != nil {
-		return nil, err
 	}
 	if known := m.memberOrNewcomer(name); known != nil {
 		_, err := m.cli.MemberRemove(ctx, uint64(known.ID))

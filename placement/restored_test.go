@@ -2,11 +2,8 @@ package placement_test
 
 import (
 	"context"
-	"encoding/json"
-	"log/slog"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -208,46 +205,6 @@ func TestCopiesFromBeforeARecovery(t *testing.T) {
 	q.converges()
 }
 
-// Version 4 has no marks, so only the epochs of the maps can be compared.
-func TestOlderMajorityBesideVersion4(t *testing.T) {
-	slowTest(t)
-	q := prepareQuorum(t, 3, newCluster())
-	q.configs[2].KnowNoMarks()
-	q.startTogether(0, 1, 2)
-	q.converges()
-	images := q.image(true, 0, 1)
-	for n := range 12 {
-		join(q, n+1)
-	}
-	q.put()
-	q.converges()
-	q.kill(0, 1, 2)
-	q.restore(images)
-	q.start(2)
-	q.startTogether(0, 1)
-	q.advises("`ashlar recover quorum` on p3")
-	q.recoverFrom(2, 0, 1)
-	q.rebuilt(0, 1)
-}
-
-// A leader of version 4 overwrites the newer member with a snapshot.
-func TestReplacedStoreIsKept(t *testing.T) {
-	slowTest(t)
-	q := startQuorum(t, 3, newCluster())
-	q.diverge()
-	q.fill()
-	for range 2 { // their Raft term overtakes the other history's
-		q.kill(0, 1)
-		q.configs[0].KnowNoMarks()
-		q.configs[1].KnowNoMarks()
-		q.startTogether(0, 1)
-		q.put()
-	}
-	q.start(2)
-	q.converges()
-	q.until("the former store is kept", func() bool { return q.kept(2) == 1 })
-}
-
 // A member that is killed before it has caught up leaves the link to its store behind.
 func TestLinkToAReplacedStoreOutlastsAKill(t *testing.T) {
 	slowTest(t)
@@ -328,70 +285,6 @@ func TestTornCopy(t *testing.T) {
 			})
 		}
 	}
-}
-
-// memberVariable holds the configuration of a member in the child process of rebuildsInAProcess.
-const memberVariable = "ASHLAR_TEST_MEMBER"
-
-// runMember is what that process does instead of the tests.
-func runMember(text string) {
-	var cfg placement.Config
-	err := json.Unmarshal([]byte(text), &cfg)
-	cfg.Log = slog.New(slog.NewTextHandler(os.Stderr, nil))
-	if err == nil {
-		err = placement.Main(context.Background(), cfg)
-	}
-	cfg.Log.Error("the member has ended", "error", err)
-	os.Exit(1)
-}
-
-// rebuildsInAProcess runs a member whose engine may end the process, at most once. It then
-// starts the member here.
-func (q *quorum) rebuildsInAProcess(i int) {
-	q.t.Helper()
-	cfg := q.configs[i]
-	cfg.Log, cfg.New.Small = nil, ashlar.Code{K: 1, M: 2} // an erasure code that is not set cannot be encoded
-	text, err := json.Marshal(cfg)
-	check(q.t, err)
-	for range 2 {
-		var out strings.Builder
-		child := exec.CommandContext(q.t.Context(), os.Args[0])
-		child.Env, child.Stdout, child.Stderr = append(os.Environ(), memberVariable+"="+string(text)), &out, &out
-		check(q.t, child.Start())
-		ended := make(chan error, 1)
-		go func() { ended <- child.Wait() }()
-		q.until("the process ends or renames its directory", func() bool { return len(ended) > 0 || q.kept(i) > 0 })
-		_ = child.Process.Kill() // it may have ended
-		<-ended
-		q.t.Log(out.String())
-		if strings.Contains(out.String(), "goroutine ") {
-			q.t.Error("the member panicked")
-		}
-		if q.kept(i) > 0 {
-			q.start(i)
-			q.converges()
-			q.rebuilt(i)
-			return
-		}
-	}
-	q.t.Fatal("the member ends again and again")
-}
-
-// Only the engine notices that the member is older.
-func TestOlderMemberBesideVersion4(t *testing.T) {
-	slowTest(t)
-	q := prepareQuorum(t, 3, newCluster())
-	for i := range q.configs {
-		q.configs[i].KnowNoMarks()
-	}
-	q.startTogether(0, 1, 2)
-	older := (q.leader() + 1) % 3
-	q.converges()
-	images := q.image(true, older)
-	q.put()
-	q.converges()
-	q.restore(images)
-	q.rebuildsInAProcess(older)
 }
 
 // Neither the copy nor the configuration of the first member knows the others.

@@ -66,7 +66,7 @@ func (m *Member) openState() error {
 	default:
 		m.stored.Store(&marks.Mark{Name: m.cfg.Name, Unreadable: true, Defect: "it cannot be read: " + err.Error()})
 	}
-	if m.cfg.alone || m.cfg.noMarks || len(m.otherNames()) == 0 && m.stored.Load().Defect == "" && !m.cfg.again && !lacksSpace(&m.cfg) {
+	if m.cfg.alone || len(m.otherNames()) == 0 && m.stored.Load().Defect == "" && !m.cfg.again && !lacksSpace(&m.cfg) {
 		return m.serveIfBegun(m.beginStored(d, m.cfg.alone))
 	}
 	m.inBackground(func() error { return m.resume(d) })
@@ -228,8 +228,8 @@ func (m *Member) advise(c *marks.Comparison) {
 }
 
 func remedy(c *marks.Comparison) string {
-	next := recoverOn(c.Survivor())
-	if c.Survivor() == "" {
+	next := recoverOn(c.Newest.GetName())
+	if c.Newest == nil {
 		next = "rename the directory etcd on all members, start them, and run `ashlar recover quorum`"
 	}
 	if len(c.Silent) > 0 {

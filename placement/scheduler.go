@@ -38,9 +38,6 @@ type scheduler struct {
 	pings   pings
 	verdict verdict
 	past    past
-	// wrote is when the last map was written; ending: this member stops.
-	wrote  time.Time
-	ending bool
 }
 
 // beat is a heartbeat on its way through the scheduler.
@@ -81,7 +78,7 @@ func (m *Member) schedule() {
 		if m.leadsEngine() {
 			term := m.etcd.Server.Term()
 			var err error
-			if term != recorded && !m.cfg.noMarks {
+			if term != recorded {
 				err = m.recordTerm()
 			}
 			if err == nil {
@@ -109,9 +106,9 @@ func (m *Member) lead(changed <-chan struct{}, term uint64) error {
 	if err != nil {
 		return err
 	}
+	c.wholeMax = cmp.Or(m.cfg.wholeMax, c.wholeMax)
 	if current != nil {
 		m.maps.put(current, c.encoded)
-		c.mapFormat = current.LeaderFormat()
 	}
 	if m.etcd != nil {
 		if err := m.readRoster(ctx); err != nil {
@@ -195,7 +192,6 @@ func (s *scheduler) run(ctx context.Context, changed <-chan struct{}) error {
 			if err := s.waitingBeats(ctx); err != nil {
 				return err
 			}
-			s.machine.Older(s.membersBelow(topology.Level2))
 			var missing ashlar.ShardID
 			for _, w := range s.watching() {
 				s.machine.HearUnknownMap(ashlar.Epoch(w.GetUnknownEpoch()))
@@ -203,11 +199,9 @@ func (s *scheduler) run(ctx context.Context, changed <-chan struct{}) error {
 			}
 			s.machine.HearMissingShard(missing)
 			s.machine.Tick(now)
-			online, mayBeHidden := s.gatewayPresence()
-			s.machine.HearGateways(now, online, mayBeHidden)
+			s.machine.HearGateways(now, s.gatewayOnline())
 			lowest, complete := s.lowestLevel()
 			s.machine.HearLevel(time.Now(), lowest, complete)
-			s.machine.AllowPartitionMoves(lowest < topology.Level3 || s.doubtfulMember() != "")
 			if err := s.commit(ctx, nil); err != nil {
 				return err
 			}
@@ -272,28 +266,13 @@ func (s *scheduler) beats(ctx context.Context, first *beat) error {
 // commit writes the pending map, if one is due, and with it the audit record of
 // the command that caused it. The record is nil for the scheduler's own changes.
 func (s *scheduler) commit(ctx context.Context, record *command) error {
-	s.claim.wholeMax = -1
-	if !s.ending && s.takeChanges() {
-		s.claim.wholeMax = cmp.Or(s.m.cfg.wholeMax, wholeBytesMax)
-	}
 	next := s.machine.Pending()
 	if next == nil {
-		// Version 2 leaves a map with moves in it under a claim of the first format.
-		unfenced := s.claim.claimFormat != s.claim.needs(s.claim.changeRev != 0)
-		if unfenced || s.claim.changeRev != 0 && (s.claim.wholeMax < 0 || time.Since(s.wrote) > quiet) {
-			s.claim.wholeMax = -1
-			if err := s.claim.put(ctx, s.claim.encoded, record); err != nil {
-				return err
-			}
-			s.forget(ctx)
-		}
 		return nil
 	}
-	s.claim.mapFormat = next.LeaderFormat()
 	if err := s.claim.write(ctx, next, record); err != nil {
 		return err
 	}
-	s.wrote = time.Now()
 	s.machine.Written()
 	if s.claim.changeRev != 0 {
 		s.machine.WroteLittle()
@@ -303,13 +282,12 @@ func (s *scheduler) commit(ctx context.Context, record *command) error {
 	return nil
 }
 
-// leaveWhole has a whole map written before the member stops: all may stop now, and members
-// of the first release start.
-func (s *scheduler) leaveWhole(ctx context.Context) {
+// saveAtStop stores how far the shards are, and the history, before the member stops.
+func (s *scheduler) saveAtStop(ctx context.Context) {
 	done := make(chan struct{})
 	s.m.wg.Go(func() { // ends with the scheduler
 		defer close(done)
-		if _, err := s.obey(ctx, func(m *state.Machine) error { s.ending = true; m.RecordCommitted(); return nil }); err != nil {
+		if _, err := s.obey(ctx, func(m *state.Machine) error { m.RecordCommitted(); return nil }); err != nil {
 			s.m.log.Debug("the map was left as it is", "error", err)
 		}
 	})
@@ -392,15 +370,8 @@ type pings struct {
 	voted map[string]time.Time
 	reply map[string]*wire.PingReply // the last one, nil if there was none
 	ahead map[string]time.Duration   // how far a member's clock was before ours
-	// levels are the feature levels that the members last reported.
+	// levels are those that the members last reported.
 	levels map[string]topology.Level
-}
-
-// takeChanges reports whether all members are known to read a map that is written as changes.
-func (s *scheduler) takeChanges() bool {
-	s.pings.Lock()
-	defer s.pings.Unlock()
-	return !slices.ContainsFunc(s.m.names(), func(name string) bool { return name != s.m.cfg.Name && s.pings.levels[name] < topology.Level2 })
 }
 
 // ping asks every other member, again and again, whom it follows. Its

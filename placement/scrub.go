@@ -30,9 +30,6 @@ func (s *service) SetScrub(ctx context.Context, req *wire.SetScrubRequest) (*wir
 		case req.GetStart():
 			text = "a scrub is started"
 		}
-		if err := sched.requireMembers(op, topology.Level6); err != nil && (pause != 0 || req.GetStart()) {
-			return hostCommandReply(0, err)
-		}
 		return hostCommandReply(sched.obeyOperator(ctx, s.record, subject, text, func(m *state.Machine) error {
 			return m.SetScrub(time.Now(), disks, req.GetStart(), pause)
 		}))

@@ -52,12 +52,13 @@ func (s *service) Heartbeat(ctx context.Context, req *wire.HeartbeatRequest) (*w
 		if err != nil {
 			return nil, err
 		}
+		who := hb.Service
+		who.Role, who.Name = string(wire.RoleStorage), hb.Name
+		if err := s.m.admit("placement: heartbeat", who, s.m.Map()); err != nil {
+			return nil, err
+		}
 		r, err := sched.offer(ctx, hb)
 		if err != nil {
-			if r.m != nil && hb.Service.FeatureLevel() < r.m.HostLevelMin() {
-				hb.Service.Role, hb.Service.Name = string(wire.RoleStorage), hb.Name
-				s.m.rejected.add(hb.Service)
-			}
 			return nil, err
 		}
 		return &wire.HeartbeatReply{
@@ -94,7 +95,7 @@ func (s *service) Watch(req *wire.WatchRequest, stream wire.Placement_WatchServe
 	if err := s.m.admitWatcher(stream.Context(), req.GetService(), s.m.Map()); err != nil { // before it counts as running
 		return wire.Status(err)
 	}
-	defer s.m.watchers.add(stream.Context(), s.m.describeWatcher(req))()
+	defer s.m.watchers.add(s.m.describeWatcher(req))()
 	for {
 		m, changed := s.m.maps.get()
 		if err := s.m.admitWatcher(stream.Context(), req.GetService(), m); err != nil {
@@ -135,8 +136,8 @@ func (s *service) Watch(req *wire.WatchRequest, stream wire.Placement_WatchServe
 
 // Ping says whom this member follows.
 func (s *service) Ping(context.Context, *wire.PingRequest) (*wire.PingReply, error) {
-	reply := &wire.PingReply{Name: s.m.cfg.Name, Leader: s.m.Leader(), ClockUnixNanos: time.Now().UnixNano(), Moves: true, Changes: s.m.cfg.wholeMax >= 0, Secure: s.m.cfg.identity != nil}
-	reply.MapFormat = topology.FormatClasses
+	reply := &wire.PingReply{Name: s.m.cfg.Name, Leader: s.m.Leader(), ClockUnixNanos: time.Now().UnixNano(), Secure: s.m.cfg.identity != nil}
+	reply.Changes = true // version 6 takes a member without it for version 1
 	if s.m.engine() != nil {
 		file, _ := s.m.store()
 		reply.StoreBytes, reply.StoreBytesMax = uint64(file), uint64(s.m.cfg.storeBytesMax())

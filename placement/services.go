@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"context"
 	"net"
 	"slices"
 	"sync"
@@ -15,7 +14,7 @@ import (
 )
 
 // watchers are the services that follow the map through this member and send no heartbeats: gateways,
-// daemons that wait for space, and services of an older release that do not report their role.
+// and daemons that wait for space.
 type watchers struct {
 	sync.Mutex
 	all []*wire.Service
@@ -34,10 +33,8 @@ func (m *Member) describeWatcher(req *wire.WatchRequest) *wire.Service {
 }
 
 // add lists a watcher until gone is called.
-func (w *watchers) add(ctx context.Context, who *wire.Service) (gone func()) {
-	if who == nil {
-		who = &wire.Service{Name: hostOnly(wire.CallerAddr(ctx))}
-	} else if who.GetRole() != string(wire.RoleGateway) && !who.GetWaitsForSpace() {
+func (w *watchers) add(who *wire.Service) (gone func()) {
+	if who.GetRole() != string(wire.RoleGateway) && !who.GetWaitsForSpace() {
 		return func() {}
 	}
 	w.Lock()
@@ -68,14 +65,9 @@ func (s *scheduler) watching() []*wire.Service {
 	return all
 }
 
-// gatewayPresence reports whether a gateway watches a member, and whether version 1 may hide one. Its gateways
-// look like its daemons and commands, and its members do not report their watchers.
-func (s *scheduler) gatewayPresence() (online, mayBeHidden bool) {
-	for _, w := range s.watching() {
-		online = online || w.GetRole() == string(wire.RoleGateway)
-		mayBeHidden = mayBeHidden || w.GetRole() == ""
-	}
-	return online, mayBeHidden || len(s.membersBelow(topology.Level2)) > 0
+// gatewayOnline reports whether a gateway watches a member.
+func (s *scheduler) gatewayOnline() bool {
+	return slices.ContainsFunc(s.watching(), func(w *wire.Service) bool { return w.GetRole() == string(wire.RoleGateway) })
 }
 
 // links adds the links that gateways report as down to those of the hosts.
@@ -98,23 +90,15 @@ func hostOnly(addr string) string {
 
 // self is what the member reports about itself.
 func (m *Member) self() health.Service {
-	s := health.Service{Role: string(wire.RolePlacement), Name: m.cfg.Name, Version: metrics.Release(m.cfg.Version), MapFormat: topology.FormatClasses, Level: topology.CurrentLevel()}
+	s := health.Service{Role: string(wire.RolePlacement), Name: m.cfg.Name, Version: metrics.Release(m.cfg.Version), Level: topology.CurrentLevel()}
 	s.Certificate, s.Authority = m.cfg.identity.Terms()
 	s.TLSOptional = m.cfg.identity.Optional()
 	s.WaitsForSpace = m.spaceWait.Load() != nil
 	return s
 }
 
-// services adds the members that respond and the gateways to the hosts. An older service that watches
-// from the address of an older host is taken for that host.
-func (s *scheduler) services(hosts []health.Service, m *topology.Map) []health.Service {
-	older := map[string]bool{}
-	for _, h := range hosts {
-		i := slices.IndexFunc(m.Hosts, func(t topology.Host) bool { return t.Name == h.Name })
-		if h.Version == "" && i >= 0 {
-			older[hostOnly(m.Hosts[i].Addr)] = true
-		}
-	}
+// services adds the members that respond and the gateways to the hosts.
+func (s *scheduler) services(hosts []health.Service) []health.Service {
 	all, watching := append(slices.Clone(hosts), s.m.self()), s.m.watchers.list()
 	s.pings.Lock()
 	for name, reply := range s.pings.reply {
@@ -126,8 +110,7 @@ func (s *scheduler) services(hosts []health.Service, m *topology.Map) []health.S
 	}
 	s.pings.Unlock()
 	for _, w := range watching {
-		one := wire.ToService(w)
-		if (one.Role != "" || !older[one.Name]) && !slices.Contains(all, one) {
+		if one := wire.ToService(w); !slices.Contains(all, one) {
 			all = append(all, one)
 		}
 	}

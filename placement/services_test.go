@@ -2,15 +2,11 @@ package placement_test
 
 import (
 	"context"
-	"net"
 	"reflect"
 	"slices"
 	"sync"
 	"testing"
 	"time"
-
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"ashlar/internal/memorytest"
 	"ashlar/placement/client"
@@ -22,8 +18,7 @@ import (
 )
 
 // TestServices: the status has the version of everybody, also of a gateway that watches through
-// another member than the leader, and knows a service that does not say by its address. A
-// gateway's certificate is late until it is renewed.
+// another member than the leader. A gateway's certificate is late until it is renewed.
 func TestServices(t *testing.T) {
 	t.Parallel()
 	q := prepareQuorum(t, 3, newCluster())
@@ -35,10 +30,8 @@ func TestServices(t *testing.T) {
 	for _, m := range q.members {
 		await(t, m.Ready(), m.Name()+" is ready")
 	}
-	newHost(1, 1, 1).live(q) // says no version, at 127.0.0.1
+	newHost(1, 1, 1).live(q) // says no version
 	follower := q.addrs()[(q.leader()+1)%3]
-	older(t, follower, "127.0.0.1")
-	older(t, follower, "127.0.0.2")
 
 	ca, err := pki.OpenAuthority(q.configs[0].TLSDir)
 	if err != nil {
@@ -67,7 +60,6 @@ func TestServices(t *testing.T) {
 		{Version: metrics.Release("2.0"), FeatureLevel: topology.CurrentLevel(), Services: map[string][]string{"placement": {"p1", "p2", "p3"}}},
 		{Version: "1.9", FeatureLevel: topology.CurrentLevel(), Services: map[string][]string{"gateway": {"g1"}}},
 		{FeatureLevel: topology.CurrentLevel(), Services: map[string][]string{"storage": {"b1"}}},
-		{FeatureLevel: topology.Level1, Services: map[string][]string{"unknown": {"127.0.0.2"}}},
 	}
 	late := func(c health.Code) bool { return c.Code == health.CertificateEnds }
 	for deadline := time.Now().Add(patience); !reflect.DeepEqual(st.Versions, want) || !slices.ContainsFunc(st.Codes, late); time.Sleep(10 * time.Millisecond) {
@@ -90,23 +82,4 @@ func TestServices(t *testing.T) {
 		st, err := gateway.Status(ctx)
 		return err == nil && reflect.DeepEqual(st.Versions, want) && !slices.ContainsFunc(st.Codes, late)
 	})
-}
-
-// older watches a member from an address as the first release does.
-func older(t *testing.T, member, from string) {
-	t.Helper()
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
-	conn, err := grpc.NewClient("passthrough:///"+member, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy(),
-		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return dialer.DialContext(ctx, "tcp", addr) }))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close() })
-	watch, err := wire.NewPlacementClient(conn).Watch(context.Background(), &wire.WatchRequest{})
-	if err == nil {
-		_, err = watch.Recv()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
 }

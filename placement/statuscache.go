@@ -89,7 +89,7 @@ func (s *scheduler) viewAt(now time.Time) view {
 	v := *s.view.Load()
 	v.facts.Now = now
 	v.facts.Members, v.facts.Leader = s.members(now), s.m.cfg.Name
-	v.facts.Services = s.services(v.facts.Services, v.m)
+	v.facts.Services = s.services(v.facts.Services)
 	v.facts.Rejected = s.rejected()
 	v.facts.Links = s.links(v.facts.Links)
 	v.facts.Backups = s.past.backups()

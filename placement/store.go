@@ -60,10 +60,10 @@ type claim struct {
 	encoded                         []byte // the newest map
 	whole                           []byte // what keyMap says
 	changed                         int    // bytes of changes that were written since
-	// wholeMax is the size from which on a map is written as a change, negative for never.
+	// wholeMax is the size from which on a map is written as a change.
 	wholeMax int
-	// mapFormat is that of the scheduler's map, claimFormat the one that keyScheduler names.
-	mapFormat, claimFormat int
+	// format is the one that keyScheduler names.
+	format claimFormat
 }
 
 // takeClaim makes this member the one that may write, unless a later term has
@@ -83,7 +83,7 @@ func takeClaim(ctx context.Context, cli *clientv3.Client, name string, term uint
 	if err != nil {
 		return nil, nil, ashlar.E(op, name, ashlar.Unavailable, err)
 	}
-	rev, now, format := int64(0), seen.Header.GetRaftTerm(), topology.FormatFirst
+	rev, now, format := int64(0), seen.Header.GetRaftTerm(), formatShared
 	if len(seen.Kvs) > 0 {
 		rev = seen.Kvs[0].ModRevision
 		var text []byte
@@ -103,8 +103,7 @@ func takeClaim(ctx context.Context, cli *clientv3.Client, name string, term uint
 	if !txn.Succeeded {
 		return nil, nil, ashlar.E(op, name, ashlar.Stale, fmt.Errorf("another member claimed it"))
 	}
-	c := &claim{cli: cli, member: name, mandate: mandate{term, now}, schedulerRev: txn.Header.Revision, wholeMax: -1}
-	c.mapFormat, c.claimFormat = topology.FormatFirst, format
+	c := &claim{cli: cli, member: name, mandate: mandate{term, now}, schedulerRev: txn.Header.Revision, wholeMax: wholeBytesMax, format: format}
 	for _, kv := range txn.Responses[1].GetResponseRange().Kvs {
 		if c.encoded, err = newest(kv, &c.whole); err != nil {
 			return nil, nil, err
@@ -126,23 +125,19 @@ func takeClaim(ctx context.Context, cli *clientv3.Client, name string, term uint
 // map was changed by somebody else; after Unavailable it is open whether the
 // map was stored. The audit record, unless nil, is stored in the same transaction.
 func (c *claim) write(ctx context.Context, m *topology.Map, record *command) error {
+	const op = "placement: write map"
 	value, err := wire.Encode(m)
 	if err != nil {
 		return err
 	}
-	return c.put(ctx, value, record)
-}
-
-func (c *claim) put(ctx context.Context, value []byte, record *command) error {
-	const op = "placement: write map"
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout+time.Duration(len(value))*time.Second/storeBytesPerSecond)
 	defer cancel()
-	next, ops, asChange, err := c.plan(value)
+	next, ops, err := c.plan(value)
 	if err != nil {
 		return err
 	}
-	format := c.needs(asChange)
-	if format != c.claimFormat {
+	format := formatOf(m)
+	if format != c.format {
 		ops = append(ops, clientv3.OpPut(keyScheduler, c.value(c.member, format)))
 	}
 	txn, err := c.cli.Txn(ctx).
@@ -159,8 +154,8 @@ func (c *claim) put(ctx context.Context, value []byte, record *command) error {
 	}
 	record.settle()
 	next(txn.Header.Revision)
-	if format != c.claimFormat {
-		c.claimFormat, c.schedulerRev = format, txn.Header.Revision
+	if format != c.format {
+		c.format, c.schedulerRev = format, txn.Header.Revision
 	}
 	return nil
 }

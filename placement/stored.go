@@ -15,7 +15,7 @@ func (s *service) RecordFormats(ctx context.Context, req *wire.RecordFormatsRequ
 	const op = "placement: record stored formats"
 	return atLeader(ctx, s, op, wire.Formats_RecordFormats_FullMethodName, req, &req.Forwarded, forwardTimeout, func(sched *scheduler) (*wire.HostOrderReply, error) {
 		formats := topology.StoredFormats(req.GetFormats())
-		text := "older releases are ruled out, because the metadata has " + formats.String()
+		text := "the metadata now has " + formats.String()
 		return hostCommandReply(sched.obeyOperator(ctx, s.record, "", text, func(m *state.Machine) error {
 			m.RecordFormats(formats)
 			return nil

@@ -1,7 +1,8 @@
 package placement_test
 
 import (
-	"fmt"
+	"context"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,7 +15,7 @@ import (
 	"ashlar/placement/wire"
 )
 
-func TestStoredFormatsExcludeVersion3(t *testing.T) {
+func TestServicesThatAreTooOldAreRejected(t *testing.T) {
 	integrationtest.Slow(t, "takes some seconds")
 	t.Parallel()
 	q := startQuorum(t, 1, newCluster())
@@ -27,34 +28,49 @@ func TestStoredFormatsExcludeVersion3(t *testing.T) {
 	}
 	defer conn.Close()
 	member := wire.NewPlacementClient(conn)
-	version3 := func(role wire.Role) *wire.Service {
-		return wire.FromService(health.Service{Role: string(role), Name: "old", Version: "3", MapFormat: topology.FormatClasses})
+	service := func(role wire.Role, level topology.Level) *wire.Service {
+		return wire.FromService(health.Service{Role: string(role), Name: "old", Version: "old", Level: level})
 	}
-	getsMap := func(role wire.Role) bool {
-		watch, err := member.Watch(t.Context(), &wire.WatchRequest{Service: version3(role)})
+	watch := func(who *wire.Service) error {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		stream, err := member.Watch(ctx, &wire.WatchRequest{Service: who, Changes: true})
 		if err == nil {
-			_, err = watch.Recv()
+			_, err = stream.Recv()
 		}
-		return err == nil
+		return err
 	}
+	heartbeat := func(level topology.Level) error {
+		_, err := member.Heartbeat(t.Context(), &wire.HeartbeatRequest{Name: "old", Zone: "z1", Service: service(wire.RoleStorage, level)})
+		return err
+	}
+	for name, err := range map[string]error{
+		"version 1": watch(nil), "a command": watch(service("", 5)), "a gateway": watch(service(wire.RoleGateway, 5)),
+		"a host": watch(service(wire.RoleStorage, 0)), "its heartbeat": heartbeat(5),
+	} {
+		if err == nil || !strings.Contains(err.Error(), topology.UpgradeAdvice) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	eventually(t, "the status advises the same", func() bool {
+		return slices.ContainsFunc(status(t, c).Codes, func(c health.Code) bool {
+			return strings.HasPrefix(c.Summary, "Gateway old runs a release before version 6") && c.Next == topology.UpgradeAdvice
+		})
+	})
 
 	for _, step := range []struct {
-		format topology.StoredFormats
-		hosts  bool
-	}{{topology.StoresAccounts, true}, {topology.StoresRangeSplits, false}} {
+		format         topology.StoredFormats
+		gateway, hosts bool
+	}{{topology.StoresCompression, true, true}, {topology.StoresRateLimits, false, true}, {topology.StoresHiddenNames, false, false}} {
 		if err := c.RecordFormats(t.Context(), step.format); err != nil {
 			t.Fatal(err)
 		}
-		if gateway, host, command := getsMap(wire.RoleGateway), getsMap(wire.RoleStorage), getsMap(""); gateway || host != step.hosts || !command {
-			t.Errorf("with %v, a gateway gets the map: %t, a host: %t, a command: %t", step.format, gateway, host, command)
+		gateway, host, command := watch(service(wire.RoleGateway, 6)), watch(service(wire.RoleStorage, 6)), watch(service("", 6))
+		if (gateway == nil) != step.gateway || (host == nil) != step.hosts || command != nil {
+			t.Errorf("with %v, version 6 gets: gateway %v, host %v, command %v", step.format, gateway, host, command)
 		}
-		eventually(t, fmt.Sprint("the status names the old gateway with ", step.format), func() bool {
-			st := status(t, c)
-			return st.Verdict == health.Degraded && strings.Contains(st.Codes[0].Summary, "Gateway old runs version 3")
-		})
 	}
-	_, err = member.Heartbeat(t.Context(), &wire.HeartbeatRequest{Name: "old", Zone: "z1", Service: version3(wire.RoleStorage), Moves: &wire.Moves{}})
-	if err == nil || !strings.Contains(err.Error(), "would misread the metadata") {
-		t.Errorf("the heartbeat of version 3: %v", err)
+	if err := heartbeat(6); err == nil || !strings.Contains(err.Error(), "would misread the metadata") {
+		t.Errorf("the heartbeat of version 6: %v", err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"ashlar"
 	"ashlar/placement/state"
+	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
 
@@ -26,7 +27,7 @@ func newerMap(t *testing.T, w wire.Placement_WatchClient) *wire.WatchReply {
 }
 
 // TestWatchersGetChanges: one that understands them gets little when little changes, also if it comes
-// back; one of the first release gets full maps.
+// back; one that does not ask for them gets full maps.
 func TestWatchersGetChanges(t *testing.T) {
 	t.Parallel()
 	cfg := alone(t)
@@ -39,6 +40,7 @@ func TestWatchersGetChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	watch := func(req *wire.WatchRequest) wire.Placement_WatchClient {
+		req.Service = &wire.Service{Level: uint32(topology.CurrentLevel())}
 		w, err := rpc.Watch(t.Context(), req)
 		if err != nil {
 			t.Fatal(err)
@@ -84,6 +86,6 @@ func TestWatchersGetChanges(t *testing.T) {
 		whole = newerMap(t, older)
 	}
 	if len(whole.GetMap().GetHosts()) != 2 {
-		t.Errorf("a watcher of the first release got %d hosts", len(whole.GetMap().GetHosts()))
+		t.Errorf("a watcher of full maps got %d hosts", len(whole.GetMap().GetHosts()))
 	}
 }

@@ -80,7 +80,7 @@ func auditedTown(t *testing.T, options ...func(*Options)) (*town, *watchedRows) 
 }
 
 func townWithIdleLog(t *testing.T, ofStore store.Options, options ...func(*Options)) (*town, *watchedRows) {
-	m := &topology.Map{Epoch: 1, Level: topology.Level4, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2), Settings: topology.Settings{BucketShards: 2}}
+	m := &topology.Map{Epoch: 1, Level: topology.Level6, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2), Settings: topology.Settings{BucketShards: 2}}
 	rows, maps := &watchedRows{Store: metatest.NewModel(), t: t}, func() *topology.Map { return m }
 	rows.content = &heap{data: map[ashlar.WriteID][]byte{}}
 	s := store.New(rows, rows.content, maps, ofStore)

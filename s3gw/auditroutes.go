@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/audit/auditlog"
@@ -203,8 +202,6 @@ func (c *call) recordRequests(bucket, state string) error {
 		return invalidArgument("requests", state, "Want on or off.")
 	case settings.Bucket == "":
 		return s3.E(s3.InvalidRequest, "Object requests are stored in the audit bucket: run `ashlar audit set --bucket NAME --keep-for DURATION` first.")
-	case !c.s.maps().Supports(topology.Level4):
-		return s3.E(s3.InvalidRequest, "An older gateway would not record requests: upgrade the services that `ashlar status` names, and try again.")
 	}
 	return c.backend().ChangeSetting(c.ctx, bucket, settingAudit, func(a store.Access) ([]byte, error) {
 		owner := c.foreignOwner(&access{Access: a})

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"strconv"
 
-	"ashlar/placement/topology"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/s3"
 )
@@ -342,10 +341,6 @@ func (c *call) parseBucketPolicy(doc []byte) (*policy.Policy, error) {
 		return nil, s3.E(s3.MalformedPolicy, err.Error())
 	case p.AllowsAllBut():
 		return nil, s3.E(s3.MalformedPolicy, "NotPrincipal must stand with the effect Deny.")
-	case p.IsMinIO() && !c.s.supports(topology.Level4):
-		return nil, s3.E(s3.InvalidRequest, "Policies with MinIO's rules need feature level 4: complete the upgrade.")
-	case p.HasMinIOForms() && !c.s.supports(topology.Level6):
-		return nil, s3.E(s3.InvalidRequest, "This policy has a form that only MinIO accepts, which needs feature level 6: complete the upgrade.")
 	}
 	if err := p.Check(); err != nil {
 		return nil, s3.E(s3.MalformedPolicy, err.Error())

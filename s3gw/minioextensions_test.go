@@ -13,7 +13,6 @@ import (
 	"testing"
 
 	"ashlar/internal/seedtest"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/minio/batchupload"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
@@ -200,7 +199,6 @@ func TestBatchUpload(t *testing.T) {
 
 func TestMinIOsFormsOfBucketPolicies(t *testing.T) {
 	w, aws := minioBucket(t), minioBucket(t, func(o *Options) { o.Answers = AnswersAWS })
-	upgrading := minioBucket(t, func(o *Options) { o.Maps = func() *topology.Map { return &topology.Map{Level: topology.Level5} } })
 	statement := func(effect, principal, action string) string {
 		return fmt.Sprintf(`{"Sid":"s","Effect":%q,"Principal":{"AWS":%q},"Action":%q,%s}`, effect, principal, action, bucketAndObjects)
 	}
@@ -209,7 +207,6 @@ func TestMinIOsFormsOfBucketPolicies(t *testing.T) {
 		statement("Allow", "*", "s3:ListenBucketNotification"), statement("Allow", "arn:aws:iam:::user/ann", "s3:*")} {
 		doc := policyOfStatements(statements)
 		aws.as(t, rootOfHome, "PUT", "/bucket?policy", doc).want(t, 400, "MalformedPolicy")
-		upgrading.as(t, rootOfHome, "PUT", "/bucket?policy", doc).has(t, 400, "feature level 6")
 		w.setBucketPolicy(t, doc)
 		w.as(t, ann, "GET", "/bucket", "").want(t, 200, "")
 		w.as(t, ann, "PUT", "/bucket/k", "").want(t, 403, "AccessDenied")

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"ashlar/placement/topology"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 )
@@ -73,8 +72,8 @@ func (c *call) resolveKey(bucket s3.Bucket, sent s3.Key, inUse func(s3.Bucket, s
 	if used, err := inUse(bucket, sent); used || err != nil {
 		return sent, withBucketOrNil(err, bucket)
 	}
-	// A new object keeps the sent key if older gateways look for it there, or a policy protects it there.
-	if !c.s.supports(topology.Level6) || a.policy.NamesLeadingSlash(string(bucket), string(sent)) {
+	// A new object keeps the sent key if a policy protects it there.
+	if a.policy.NamesLeadingSlash(string(bucket), string(sent)) {
 		if used, err := inUse(bucket, key); !used {
 			return sent, withBucketOrNil(err, bucket)
 		}

@@ -5,11 +5,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"ashlar/internal/seedtest"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/s3client"
 	"ashlar/s3gw/store"
@@ -64,27 +62,22 @@ func (w *town) finishUpload(t *testing.T, target, id, body string, headers ...st
 	w.with(t, rootOfHome, "POST", target+"?uploadId="+id, doc, headers...).want(t, 200, "")
 }
 
-// The model varies the operation, the spelling, the verbatim header, the feature level and versioning.
+// The model varies the operation, the spelling, the verbatim header and versioning.
 func TestLeadingSlashesAgainstAModel(t *testing.T) {
 	meanings := map[string]string{"a/b": "a/b", "/a/b": "a/b", "//a//b": "a/b", "a//b": "a//b", "/d/": "d/", "d/": "d/", "/x/../a/b": "/x/../a/b", "/": "/"}
 	spellings, random := slices.Sorted(maps.Keys(meanings)), seedtest.Rand(t)
 	for _, versioned := range []bool{false, true} {
-		var level atomic.Uint32
-		w := minioBucket(t, func(o *Options) {
-			o.Maps = func() *topology.Map { return &topology.Map{Level: topology.Level(level.Load())} }
-		})
+		w := minioBucket(t)
 		if versioned {
 			w.version(t, "Enabled")
 		}
 		sizes := map[string]int{} // 0 is a delete marker
 		for step := range 150 {
-			level.Store(uint32(min(6, 5+random.IntN(8))))
 			operation, verbatim := random.IntN(7), random.IntN(8) == 0
 			pick := func() (sent, used string) {
 				sent = spellings[random.IntN(len(spellings))]
 				_, hasSent := sizes[sent]
-				_, hasMeant := sizes[meanings[sent]]
-				if hasSent || verbatim && operation != 0 || level.Load() < 6 && !hasMeant {
+				if hasSent || verbatim && operation != 0 {
 					return sent, sent
 				}
 				return sent, meanings[sent]
@@ -101,7 +94,6 @@ func TestLeadingSlashesAgainstAModel(t *testing.T) {
 				sizes[key] = len(body)
 			case 2:
 				id := w.with(t, rootOfHome, "POST", target+"?uploads", "", header...).field("UploadId")
-				level.Store(uint32(5 + random.IntN(2)))
 				w.with(t, rootOfHome, "GET", "/bucket?uploads&prefix="+sent, "", header...).has(t, 200, "<Key>"+sent+"<")
 				w.finishUpload(t, target, id, body, header...)
 				sizes[key] = len(body)

@@ -434,7 +434,7 @@ func New(o Options) *Server {
 // that somebody else runs; Serve sets the limits of connections besides.
 func (s *Server) Handler() http.Handler { return http.HandlerFunc(s.serveHTTP) }
 
-// supports reports whether all services have a feature level.
+// supports reports whether all services have a level.
 func (s *Server) supports(level topology.Level) bool {
 	return s.maps == nil || s.maps().Supports(level)
 }

@@ -98,7 +98,7 @@ func TestWhichKeySealsSecretsBesideAVault(t *testing.T) {
 	defer server.Close()
 	accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: "ROOT", SecretKey: "the root secret"}, nil)
 	check(err)
-	m := &topology.Map{Level: topology.Level4, Hosts: []topology.Host{{Level: topology.Level4}}}
+	m := &topology.Map{Level: topology.Level6, Hosts: []topology.Host{{Level: topology.Level6}}}
 	for _, c := range []struct{ keyring, sseS3Key, want string }{
 		{"credential:keyring", "in-vault", "in-vault"},
 		{"credential:keyring", "", "in-file"},

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net/http"
 
-	"ashlar/placement/topology"
 	"ashlar/s3gw/replication/replicator"
 	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
@@ -16,7 +15,7 @@ func getBucketVersioning(c *call) error {
 		return withBucket(err, c.bucket)
 	}
 	c.identifyBucket(&b)
-	if c.header(s3.IfVersioned) != "" && c.s.supports(topology.Level5) {
+	if c.header(s3.IfVersioned) != "" {
 		c.w.Header().Set(s3.IfVersioned, "true")
 	}
 	if c.s.sites != nil && c.s.sites.HasStandby() {

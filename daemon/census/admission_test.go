@@ -262,7 +262,7 @@ func TestAHostTakesPartInItsOwnCheckExactlyOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newObjects(t).hosts[2].(member)
 		for _, able := range [][]ashlar.HostID{{1, 3}, {1, 2, 3}} {
-			if got := c.checkers(t.Context(), able); !slices.Equal(got, []ashlar.HostID{1, 2, 3}) {
+			if got := c.checkers(able); !slices.Equal(got, []ashlar.HostID{1, 2, 3}) {
 				t.Errorf("if %v list their pieces: %v", able, got)
 			}
 		}

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/time/rate"
 
 	"ashlar"
-	"ashlar/daemon/internal/level"
 	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/rollcall"
@@ -77,11 +76,10 @@ type Config struct {
 
 // Census counts for one host. It is safe for concurrent use.
 type Census struct {
-	cfg    Config
-	levels *level.Hosts
-	limit  *rate.Limiter             // of the pieces that are listed for this host
-	beat   chan *health.CheckRequest // of capacity 1: a heartbeat of a leader of shard 0
-	steps  atomic.Uint64             // the work on checks, which shows the placement leader that they advance
+	cfg   Config
+	limit *rate.Limiter             // of the pieces that are listed for this host
+	beat  chan *health.CheckRequest // of capacity 1: a heartbeat of a leader of shard 0
+	steps atomic.Uint64             // the work on checks, which shows the placement leader that they advance
 
 	mu struct {
 		sync.Mutex
@@ -108,7 +106,7 @@ type run struct {
 // New returns a census. It counts nothing before Run.
 func New(cfg Config) *Census {
 	cfg.confirm, cfg.Log = cmp.Or(cfg.confirm, confirmAfter), cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	c := &Census{cfg: cfg, levels: &level.Hosts{Dial: cfg.Dial}, beat: make(chan *health.CheckRequest, 1)}
+	c := &Census{cfg: cfg, beat: make(chan *health.CheckRequest, 1)}
 	c.limit = rate.NewLimiter(piecesPerSecond, piecesPerSecond)
 	c.steps.Store(1) // 0 is from a release that counts none
 	c.mu.tables = map[tableID]*table{}

@@ -71,19 +71,6 @@ func (h member) ListPieces(_ context.Context, req wire.ListRequest) (all []wire.
 	return all, nil
 }
 
-// first is a host of the first version.
-type first struct {
-	wire.Pieces
-	r *rig
-}
-
-func (h first) HasPieces(_ context.Context, disk ashlar.DiskID, ids []wire.PieceID) (has []bool, _ error) {
-	for _, id := range ids {
-		has = append(has, slices.ContainsFunc(h.r.seen.Load().disks[disk], func(p wire.ListedPiece) bool { return p.PieceID == id }))
-	}
-	return has, nil
-}
-
 // gone is a host that the map has up, and that does not respond.
 type gone struct {
 	wire.Pieces
@@ -292,14 +279,13 @@ func hostsThatDoNotCount(t *testing.T) {
 		}
 	}
 	r.sort()
-	r.hosts[2] = first{r: r}
 	r.hosts[5] = gone{err: ashlar.E("test", "", ashlar.Unavailable, errors.New("no response"))}
 	r.m.Hosts[4].State, r.m.Hosts[2].State = topology.HostUp, topology.HostDown
 	for range runsMax { // counts that have ended are forgotten
 		r.count(t, 1)
 	}
 	c := r.count(t, 1)
-	if c.Codes[0].Have[4] != 100 || c.AtRisk != 100 || len(r.missing) != 0 || !slices.Equal(c.Old, []string{"h2"}) || !slices.Equal(c.Silent, []string{"h5"}) {
+	if c.Codes[0].Have[4] != 100 || c.AtRisk != 100 || len(r.missing) != 0 || !slices.Equal(c.Silent, []string{"h5"}) {
 		t.Errorf("%+v", c)
 	}
 	if offline := c.Objects[0].Away; len(offline) != 1 || offline[0][:2] != "h3" {

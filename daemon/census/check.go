@@ -32,7 +32,7 @@ func (c *Census) check(ctx context.Context, m *topology.Map, id ashlar.ID, led *
 			}
 		})
 	}
-	k.hosts = c.checkers(ctx, c.able(ctx, m, newTally(id))) // each range names the hosts that it has missed
+	k.hosts = c.checkers(c.able(ctx, m, newTally(id))) // each range names the hosts that it has missed
 	k.run(ctx)
 	stopSaving()
 	saver.Wait()
@@ -52,18 +52,11 @@ func (c *Census) check(ctx context.Context, m *topology.Map, id ashlar.ID, led *
 	}
 }
 
-// checkers returns this host and those of the others that take part in checks.
-func (c *Census) checkers(ctx context.Context, able []ashlar.HostID) []ashlar.HostID {
-	hosts := slices.DeleteFunc(slices.Clone(able), func(id ashlar.HostID) bool { return !c.TakesPart(ctx, id) })
-	hosts = append(hosts, c.cfg.Self())
+// checkers returns this host and the able ones, each once.
+func (c *Census) checkers(able []ashlar.HostID) []ashlar.HostID {
+	hosts := append(slices.Clone(able), c.cfg.Self())
 	slices.Sort(hosts)
 	return slices.Compact(hosts)
-}
-
-// TakesPart reports whether a host's feature level includes the data check. Such a host also takes
-// its share of a rebuild.
-func (c *Census) TakesPart(ctx context.Context, id ashlar.HostID) bool {
-	return c.levels.Of(ctx, c.cfg.Maps().Host(id)) >= topology.Level3
 }
 
 // online reports whether a host is this one, or up in the newest map.

@@ -251,7 +251,6 @@ func TestOnlyACheckThatSawEverythingIsComplete(t *testing.T) {
 			{"all respond", third, false, true},
 			{"a shard is down", third, true, false},
 			{"a host is silent", gone{err: ashlar.E("test", "", ashlar.Unavailable, nil)}, false, false},
-			{"a host cannot list its disks", first{r: o.rig}, false, false},
 		} {
 			o.hosts[3] = c.third
 			o.locked(func() { o.down = c.shardDown })
@@ -287,9 +286,9 @@ func TestAnIncompleteCheckProvesNothing(t *testing.T) {
 			t.Fatalf("with a silent host: %+v", r)
 		}
 
-		o.hosts[3], o.hosts[2] = third, first{r: o.rig}
+		o.hosts[3] = third
 		if r := o.heartbeats(40, &health.CheckRequest{Epoch: 2}); r.Error != "" || r.Epoch != 2 || r.Unreadable != 0 || len(r.Filled) != 1 {
-			t.Fatalf("with all hosts, one of an older release: %+v", r)
+			t.Fatalf("with all hosts: %+v", r)
 		}
 	})
 }

@@ -76,7 +76,7 @@ func (c *Census) able(ctx context.Context, m *topology.Map, t *tally) (able []as
 		}
 		wg.Go(func() {
 			if _, err := c.list(ctx, h, wire.ListRequest{From: last}); err != nil {
-				t.add(func(own *wire.Count) { note(own, h, err) })
+				t.add(func(own *wire.Count) { noteSilent(own, h) })
 				return
 			}
 			mu.Lock()

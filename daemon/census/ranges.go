@@ -54,12 +54,9 @@ func (k *coordinator) run(ctx context.Context) {
 	merging := time.Now()
 	k.tally.sorting = rows.Worked
 	todo := k.plan(rows)
-	planned, atOnce := len(todo), rangesAtOnce
-	if slices.ContainsFunc(k.m.Hosts, func(h topology.Host) bool { return h.Level < topology.Level4 }) {
-		atOnce = 2 // version 3 limits the rate of each range, not that of the host
-	}
+	planned := len(todo)
 	var wg sync.WaitGroup
-	for i := range min(planned, atOnce*len(k.hosts)) {
+	for i := range min(planned, rangesAtOnce*len(k.hosts)) {
 		wg.Go(func() {
 			for n := range todo {
 				k.compare(ctx, i, n)
@@ -137,7 +134,7 @@ func (k *coordinator) compare(ctx context.Context, host int, n uint32) {
 
 // request returns the request for range n. Hosts remember results by the CountRequest, so each attempt needs
 // another one. It varies Parts: a host counts the ranges Part, Part+Parts and so on, so any value that is at
-// least the number of ranges selects only range n. That holds in version 3 too.
+// least the number of ranges selects only range n.
 func (k *coordinator) request(n uint32, attempt int) *merge {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/internal/level"
 	"ashlar/daemon/internal/peer"
 	"ashlar/daemon/locate"
 	"ashlar/daemon/wire"
@@ -48,7 +47,6 @@ type share struct {
 
 	mu     sync.Mutex
 	silent map[ashlar.HostID]bool // hosts that have failed to list their pieces, and are not asked again
-	old    map[ashlar.HostID]bool // those of them that run version 1, and can be asked for single pieces
 	again  map[uint64]looked      // the stripes to examine again, by range
 	kept   int                    // how many stripes have been put into again
 	whose  int                    // lookups so far
@@ -87,7 +85,7 @@ type found struct {
 func (c *Census) share(ctx context.Context, m *topology.Map, req wire.CountRequest, rows *merge, t *tally) {
 	s := &share{
 		c: c, merge: rows, tally: t, cut: time.Now().Add(-c.cfg.Settle),
-		silent: map[ashlar.HostID]bool{}, old: map[ashlar.HostID]bool{}, again: map[uint64]looked{},
+		silent: map[ashlar.HostID]bool{}, again: map[uint64]looked{},
 	}
 	if rows != nil {
 		s.sweeps = c.sweeps(m)
@@ -100,7 +98,7 @@ func (c *Census) share(ctx context.Context, m *topology.Map, req wire.CountReque
 		s.whose = whoseMax - whoseMax/max(rows.OneOf, 1) // this share may use only its part of the lookups
 		for i := range m.Hosts {
 			if slices.Contains(rows.Silent, m.Hosts[i].Name) {
-				s.skip(ctx, &m.Hosts[i], errNotRunning)
+				s.skip(ctx, &m.Hosts[i])
 			}
 		}
 	}
@@ -226,7 +224,6 @@ func (s *share) walk(ctx context.Context, n uint64, bits uint8, first bool, fn f
 		}
 		all := join(m, p.lists, p.end)
 		joinRows(m, all, p.rows, p.end)
-		s.askOld(ctx, all)
 		// A read-only disk keeps the pieces of deleted stripes.
 		maps.DeleteFunc(all, func(_ ashlar.StripeID, f *found) bool { return f.pieces == 0 && !f.live() })
 		if first {
@@ -246,33 +243,6 @@ func (s *share) walk(ctx context.Context, n uint64, bits uint8, first bool, fn f
 	}
 }
 
-// askOld asks the hosts that cannot list their pieces for those that should be on their disks.
-func (s *share) askOld(ctx context.Context, all map[ashlar.StripeID]*found) {
-	s.mu.Lock()
-	old := maps.Clone(s.old)
-	s.mu.Unlock()
-	if len(old) == 0 {
-		return
-	}
-	var queries []peer.Query[*found]
-	for _, f := range all {
-		for i := range f.Code.Pieces() {
-			if at := f.m.Seat(f.Stripe, i); f.pieces&(1<<i) == 0 && at.Live && old[at.Host] {
-				id := wire.PieceID{Stripe: f.Stripe, Index: uint8(i)}
-				queries = append(queries, peer.Query[*found]{PieceID: id, At: at, For: f})
-			}
-		}
-	}
-	peer.Ask(ctx, s.c.cfg.Dial, 1, callMax, queries, func(q peer.Query[*found], has bool) { // one that fails is named already
-		f, bit := q.For, uint64(1)<<q.Index
-		if has {
-			f.pieces |= bit
-			f.positioned |= bit
-			f.mapped |= bit
-		}
-	})
-}
-
 // list asks the hosts that are up what their disks hold. Holders, if not nil, limits the hosts: see asked.
 func (s *share) list(ctx context.Context, m *topology.Map, req wire.ListRequest, holders map[ashlar.HostID]bool) (all []placed) {
 	wanted := asked(m, req.From, holders)
@@ -289,7 +259,7 @@ func (s *share) list(ctx context.Context, m *topology.Map, req wire.ListRequest,
 	parallel.Each(hostsAtOnce, slices.All(hosts), func(_ int, h *topology.Host) {
 		lists, err := s.c.list(ctx, h, req)
 		if err != nil {
-			s.skip(ctx, h, err)
+			s.skip(ctx, h)
 			return
 		}
 		mu.Lock()
@@ -307,7 +277,7 @@ func (s *share) list(ctx context.Context, m *topology.Map, req wire.ListRequest,
 func (c *Census) list(ctx context.Context, h *topology.Host, req wire.ListRequest) (lists []wire.DiskList, err error) {
 	for range 2 {
 		lists, err = peer.Call(ctx, c.cfg.Dial, h.ID, callMax, wire.Counter.ListPieces, req)
-		if err == nil || level.Lacks(h, topology.Level2, err) {
+		if err == nil {
 			break
 		}
 	}
@@ -315,24 +285,20 @@ func (c *Census) list(ctx context.Context, h *topology.Host, req wire.ListReques
 }
 
 // skip notes a host that is not asked again.
-func (s *share) skip(ctx context.Context, h *topology.Host, err error) {
+func (s *share) skip(ctx context.Context, h *topology.Host) {
 	if ctx.Err() != nil {
 		return
 	}
 	s.mu.Lock()
-	s.silent[h.ID], s.old[h.ID] = true, level.Lacks(h, topology.Level2, err)
+	s.silent[h.ID] = true
 	s.mu.Unlock()
-	s.tally.add(func(c *wire.Count) { note(c, h, err) })
+	s.tally.add(func(c *wire.Count) { noteSilent(c, h) })
 }
 
-// note adds a host that has not listed its pieces to the count: as old if its release cannot, or else as silent.
-func note(c *wire.Count, h *topology.Host, err error) {
-	list := &c.Silent
-	if level.Lacks(h, topology.Level2, err) {
-		list = &c.Old
-	}
-	if !slices.Contains(*list, h.Name) {
-		*list = append(*list, h.Name)
+// noteSilent adds a host that has not listed its pieces to the count.
+func noteSilent(c *wire.Count, h *topology.Host) {
+	if !slices.Contains(c.Silent, h.Name) {
+		c.Silent = append(c.Silent, h.Name)
 	}
 }
 
@@ -483,7 +449,7 @@ func (s *share) missing(f *found) (pieces []int) {
 		previous, filling := f.m.Before(f.Stripe, i)
 		at := f.m.Seat(f.Stripe, i)
 		s.mu.Lock()
-		known := at.Live && (!s.silent[at.Host] || s.old[at.Host]) && (!filling || previous.Live && !s.silent[previous.Host])
+		known := at.Live && !s.silent[at.Host] && (!filling || previous.Live && !s.silent[previous.Host])
 		s.mu.Unlock()
 		if f.pieces&(1<<i) == 0 && known {
 			pieces = append(pieces, i)

@@ -22,7 +22,7 @@ func TestACountIsTheSumOfItsParts(t *testing.T) {
 		return wire.Count{
 			Done: n, Ranges: 2 * n, Stripes: 3 * u, Lacking: 4 * u, AtRisk: 5 * u, Lost: 6 * u, Unknown: 7 * u, Leftover: 8 * u, Young: 9 * u,
 			Unnamed: 10 * u, UnnamedBytes: 11 * u, Pieces: 12 * u, Displaced: 13 * u,
-			Silent: []string{host}, Old: []string{"old " + host}, UnnamedStripes: []string{fmt.Sprint(n)},
+			Silent: []string{host}, UnnamedStripes: []string{fmt.Sprint(n)},
 			Codes: []wire.CodeCount{{Code: code.String(), Have: []uint64{u, 2 * u}}}, Objects: []wire.CountObject{{Object: host, Pieces: -n}},
 		}
 	}
@@ -34,7 +34,7 @@ func TestACountIsTheSumOfItsParts(t *testing.T) {
 	sum.tell(1, part(100, "b", wide))
 
 	want := part(111, "", wide)
-	want.Silent, want.Old, want.UnnamedStripes = []string{"a", "b"}, []string{"old a", "old b"}, []string{"1", "10", "100"}
+	want.Silent, want.UnnamedStripes = []string{"a", "b"}, []string{"1", "10", "100"}
 	want.Codes = []wire.CodeCount{{Code: "1+2", Have: []uint64{10, 20}}, {Code: "4+2", Have: []uint64{101, 202}}}
 	want.Objects = []wire.CountObject{{Object: "b", Pieces: -100}, {Object: "a", Pieces: -10}, {Object: "b", Pieces: -1}}
 	for range 2 { // counting changes nothing

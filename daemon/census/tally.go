@@ -106,7 +106,6 @@ func (t *tally) count() wire.Count {
 	sum := t.own
 	sum.Codes, sum.Objects = []wire.CodeCount{}, []wire.CountObject{}
 	sum.Silent = append([]string{}, t.own.Silent...)
-	sum.Old = append([]string{}, t.own.Old...)
 	sum.UnnamedStripes = nil
 	addLists(&sum, t.own)
 	for _, p := range t.parts {
@@ -124,13 +123,10 @@ func (t *tally) count() wire.Count {
 		sum.Pieces += p.Pieces
 		sum.Displaced += p.Displaced
 		sum.Silent = append(sum.Silent, p.Silent...)
-		sum.Old = append(sum.Old, p.Old...)
 		addLists(&sum, p)
 	}
-	for _, names := range []*[]string{&sum.Silent, &sum.Old} {
-		slices.Sort(*names)
-		*names = slices.Compact(*names)
-	}
+	slices.Sort(sum.Silent)
+	sum.Silent = slices.Compact(sum.Silent)
 	slices.SortFunc(sum.Codes, func(a, b wire.CodeCount) int { return cmp.Compare(a.Code, b.Code) })
 	return sum
 }

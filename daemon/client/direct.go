@@ -7,7 +7,6 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
-	"ashlar/placement/topology"
 )
 
 // Reader reads objects from the hosts of their pieces, without a coordinator in between. It may
@@ -17,7 +16,7 @@ type Reader interface {
 	Close()
 }
 
-// ReadWith makes reads try direct first, while the map of hosts has feature level 3 or later. What
+// ReadWith makes reads try direct first. What
 // it does not deliver is read through a coordinator. With a nil reader, everything is.
 func (s *Stripes) ReadWith(direct Reader, hosts *Hosts) *Stripes {
 	s.direct, s.hosts = direct, hosts
@@ -26,7 +25,7 @@ func (s *Stripes) ReadWith(direct Reader, hosts *Hosts) *Stripes {
 
 // openDirect reports whether the direct reader has accepted the rest of the request.
 func (r *resuming) openDirect() bool {
-	if r.s.direct == nil || r.relayed || !r.s.hosts.maps().Supports(topology.Level3) {
+	if r.s.direct == nil || r.relayed {
 		return false
 	}
 	tell := wire.RecorderOf(r.ctx).Begin(wire.Step{Kind: wire.StepOpen})

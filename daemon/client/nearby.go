@@ -41,9 +41,8 @@ func (m *Meta) nearbyFollower(opts meta.Options, shard ashlar.ShardID) ashlar.Ho
 	if opts.Journaled || opts.Generation != nil || !opts.Import.IsZero() { // the leader's host decides those
 		return 0
 	}
-	// An older leader also tells its commit index to a replica of another history.
 	tm, zone := m.maps(), m.hosts.Zone()
-	if !tm.Supports(topology.Level6) || int(shard) >= len(tm.Shards) || len(tm.Shards[shard].Replicas) < topology.ShardReplicas {
+	if tm == nil || int(shard) >= len(tm.Shards) || len(tm.Shards[shard].Replicas) < topology.ShardReplicas {
 		return 0
 	}
 	if tm.ReplicasShareMachine(int(shard)) { // only the leader knows how far the journal is

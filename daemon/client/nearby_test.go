@@ -82,7 +82,6 @@ func TestWhomALinearizableReadAsks(t *testing.T) {
 		"beside no replica":       {zone: "z4", want: 1},
 		"beside both":             {zone: "z2", edit: func(m *topology.Map) { m.Hosts[0].Zone = "z2" }, want: 1},
 		"the follower is offline": {zone: "z2", edit: func(m *topology.Map) { m.Hosts[1].State = topology.HostDown }, want: 1},
-		"with version 5":          {zone: "z2", edit: func(m *topology.Map) { m.Level = topology.Level5 }, want: 1},
 		"two replicas":            {zone: "z2", edit: func(m *topology.Map) { m.Shards[0].Replicas = m.Shards[0].Replicas[:2] }, want: 1},
 		"journaled":               {zone: "z2", opts: meta.Options{Journaled: true}, want: 1},
 		"fenced":                  {zone: "z2", opts: meta.Options{Generation: new(uint64)}, want: 1},

@@ -32,7 +32,7 @@ type Options struct {
 	// show the rows to a client nor free what the rows do not name.
 	Unjournaled bool
 	// AnyReplica lets a follower respond to a Get or Scan, which stays linearizable. The follower may
-	// still refer to the leader, as version 5 always does.
+	// still refer to the leader.
 	AnyReplica bool
 }
 

@@ -137,7 +137,7 @@ func (c *comparison) rank(ctx context.Context, s *candidate) (d damaged, needed 
 		return d, true
 	}
 	left := time.Until(due)
-	needed = left < 0 || left > trashSoon || d.Margin == 0 || health.KeepsReplaced(c.m) || !c.m.Supports(topology.Level3)
+	needed = left < 0 || left > trashSoon || d.Margin == 0 || health.KeepsReplaced(c.m)
 	d.Margin = trashMargin
 	return d, needed
 }

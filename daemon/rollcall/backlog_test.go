@@ -1,7 +1,6 @@
 package rollcall
 
 import (
-	"context"
 	"slices"
 	"testing"
 	"time"
@@ -70,46 +69,29 @@ func TestBacklogOutlastsAFullQueueAndASilentTarget(t *testing.T) {
 }
 
 func TestSurvivorsShareARebuild(t *testing.T) {
-	for name, c := range map[string]struct {
-		older    int // the host of an older release, or -1
-		from, to [2]uint64
-	}{
-		"all share":           {-1, [2]uint64{30, 30}, [2]uint64{70, 70}},
-		"the first is older":  {0, [2]uint64{100, 30}, [2]uint64{100, 70}},
-		"the second is older": {1, [2]uint64{100, 0}, [2]uint64{100, 0}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			r := newFillRig(t)
-			ids := r.lose(100)
-			for n := range uint64(10) { // whichever share they are in, only one host can find them
-				ids = append(ids, r.store(1000+n, time.Hour, 0, -1, -1))
-			}
-			for host := range 2 {
-				if host != c.older {
-					r.rolls[host].cfg.Shares = func(_ context.Context, id ashlar.HostID) bool { return int(id)-1 != c.older }
-				}
-				r.rolls[host].compareFills(t.Context(), r.m.Load(), r.now)
-				n := r.rolls[host].Backlog()
-				if host == 0 && c.older >= 0 {
-					n = min(n, 100)
-				}
-				if n < c.from[host] || n > c.to[host]+10 {
-					t.Errorf("host %d has %d pieces to rebuild", host, n)
-				}
-				r.drain(host)
-			}
-			found := map[ashlar.StripeID]int{}
-			for id, hosts := range r.take() {
-				if id.Index == 2 {
-					found[id.Stripe] = hosts
-				}
-			}
-			for i, id := range ids {
-				if found[id] == 0 || found[id] > 1 && c.older < 0 && i < 100 {
-					t.Errorf("stripe %d was queued %d times", i, found[id])
-				}
-			}
-		})
+	r := newFillRig(t)
+	ids := r.lose(100)
+	for n := range uint64(10) { // whichever share they are in, only one host can find them
+		ids = append(ids, r.store(1000+n, time.Hour, 0, -1, -1))
+	}
+	for host := range 2 {
+		r.rolls[host].cfg.SharesRebuilds = true
+		r.rolls[host].compareFills(t.Context(), r.m.Load(), r.now)
+		if n := r.rolls[host].Backlog(); n < 30 || n > 80 {
+			t.Errorf("host %d has %d pieces to rebuild", host, n)
+		}
+		r.drain(host)
+	}
+	found := map[ashlar.StripeID]int{}
+	for id, hosts := range r.take() {
+		if id.Index == 2 {
+			found[id.Stripe] = hosts
+		}
+	}
+	for i, id := range ids {
+		if found[id] == 0 || found[id] > 1 && i < 100 {
+			t.Errorf("stripe %d was queued %d times", i, found[id])
+		}
 	}
 }
 

@@ -41,7 +41,6 @@ type fill struct {
 type basis struct {
 	moved                                  ashlar.Epoch
 	used, online, readable, doubted, local uint64
-	boots                                  uint64 // see bootsOf
 	removals                               uint64 // of local disks, whose pieces were skipped meanwhile
 }
 
@@ -59,7 +58,7 @@ func (r *Roll) basisLocked(m *topology.Map, g *topology.Group) basis {
 }
 
 func (r *Roll) newBasisLocked(m *topology.Map, g *topology.Group) basis {
-	b := basis{moved: g.Moved, boots: bootsOf(m, g)}
+	b := basis{moved: g.Moved}
 	note := func(n topology.DiskNum, bit uint64) {
 		b.used |= bit
 		b.removals += r.mu.removals[m.Disks[n].ID]

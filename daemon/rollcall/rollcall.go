@@ -96,9 +96,8 @@ type Config struct {
 	// TempDir gets the files in which a large rebuild is sorted. TempSpace, if set, fails while they may not grow.
 	TempDir   string
 	TempSpace func() error
-	// Shares reports whether a host is known to take its share of a rebuild. Nil: none does,
-	// nor does this one.
-	Shares func(context.Context, ashlar.HostID) bool
+	// SharesRebuilds spreads the stripes of a rebuild over their hosts. Otherwise each falls to the host of its first piece.
+	SharesRebuilds bool
 	// Seen, if set, is shown each local piece that ListPieces or a comparison of whole disks
 	// reads. It must not block.
 	Seen func(ashlar.DiskID, segment.Info)

@@ -15,12 +15,11 @@ func TestTrashIsRebuiltOnlyIfItMayBeNeeded(t *testing.T) {
 		change  func(*topology.Map)
 		rebuilt bool
 	}{
-		"it is freed soon":       {left: time.Minute},
-		"it has a long grace":    {left: time.Hour, rebuilt: true},
-		"it is overdue":          {left: -time.Minute, rebuilt: true},
-		"it may be a last copy":  {time.Minute, func(m *topology.Map) { m.CheckDue = true }, true},
-		"it has no redundancy":   {time.Minute, func(m *topology.Map) { m.Disks[1].State = topology.DiskFailed }, true},
-		"no data check confirms": {time.Minute, func(m *topology.Map) { m.Level = topology.Level2 }, true},
+		"it is freed soon":      {left: time.Minute},
+		"it has a long grace":   {left: time.Hour, rebuilt: true},
+		"it is overdue":         {left: -time.Minute, rebuilt: true},
+		"it may be a last copy": {time.Minute, func(m *topology.Map) { m.CheckDue = true }, true},
+		"it has no redundancy":  {time.Minute, func(m *topology.Map) { m.Disks[1].State = topology.DiskFailed }, true},
 	} {
 		play(t, name, func(t *testing.T, s *scene) {
 			s.r.cfg.TrashDue = func(context.Context, ashlar.WriteID) time.Time { return time.Now().Add(c.left) }

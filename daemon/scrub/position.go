@@ -42,7 +42,7 @@ type position struct {
 	Rebuilt bool `json:"rebuilt,omitempty"`
 	// Verifying says that the pass under way is such a one.
 	Verifying bool `json:"verifying,omitempty"`
-	// The groups of the rebuilt pieces, for each of the two passes. Versions 1 to 6 record none.
+	// The groups of the rebuilt pieces, for each of the two passes. Version 6 records none.
 	RebuiltGroups   topology.GroupSet `json:"rebuilt_groups,omitempty"`
 	VerifyingGroups topology.GroupSet `json:"verifying_groups,omitempty"`
 	// Requested is that of the last Command whose pass has begun.

@@ -190,7 +190,7 @@ type option func(*topology.Settings, *Config)
 func newCluster(t testing.TB, disks int, options ...option) *cluster {
 	k := &cluster{hosts: map[ashlar.HostID]*memHost{}}
 	m := &topology.Map{
-		Level: topology.Level3,
+		Level: topology.Level6,
 		Epoch: 1,
 		Settings: topology.Settings{
 			Large: ashlar.Code{K: 8, M: 4}, Small: ashlar.Code{K: 1, M: 2},

@@ -121,7 +121,6 @@ func TestDirectReads(t *testing.T) {
 			k.edit(func(m *topology.Map) { m.Hosts[2].State = topology.HostDown })
 		}, 16, 0, 0},
 		{"older hosts", failing(ashlar.Denied, 0), 16, 1, 0},
-		{"feature level 2", func(k *cluster, _ *directGateway) { k.edit(func(m *topology.Map) { m.Level = topology.Level2 }) }, 16, 1, 0},
 		{"links fail midway", failing(ashlar.Unavailable, 1), 16, 1, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -23,7 +23,6 @@ func TestOnlyExtentsWithCellsHaveWideOnes(t *testing.T) {
 		"always copied": {grantedExtent.Small, smallMax + 1, false},
 	} {
 		withUploads(t, name, grantedStripe, func(t *testing.T, r *receiver) {
-			r.c.cfg.WideCells = func() bool { return true }
 			r.Edit(func(m *topology.Map) {
 				m.Settings.Large, m.Settings.SmallMax, m.Settings.WideCells = c.large, smallMax, true
 			})

@@ -39,11 +39,11 @@ func withAged(t *testing.T, code ashlar.Code, wide bool, test func(*testing.T, *
 		a, pool := &aged{Cluster: memdisks.New(12, []topology.DiskNum{0, 1, 2, 3, 4, 5})}, buffer.NewPool()
 		defer pool.Close()
 		a.Edit(func(m *topology.Map) {
-			m.Settings = topology.Settings{Large: code, Small: code, StripeBytes: 4 * ashlar.MiB}
+			m.Settings = topology.Settings{Large: code, Small: code, StripeBytes: 4 * ashlar.MiB, WideCells: wide}
 		})
 		memory := NewMemory(pool, 128*ashlar.MiB)
 		a.c = New(Config{
-			Maps: a.Map, Dial: a.Dial, Memory: memory, WideCells: func() bool { return wide },
+			Maps: a.Map, Dial: a.Dial, Memory: memory,
 			Missed: func(m Missed) { a.missed = append(a.missed, int(m.Index)) },
 		})
 		defer a.c.Close(t.Context())

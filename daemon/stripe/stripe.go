@@ -138,8 +138,6 @@ type Config struct {
 	HandedOff func(Missed)
 	// FlushMissed waits until what Missed and HandedOff were told would survive a crash. Nil does not wait.
 	FlushMissed func(context.Context) error
-	// WideCells reports whether all hosts can read extents of layout 2. Nil means that they can.
-	WideCells func() bool
 	// Memory is required.
 	Memory *Memory
 	// Cache is the memory for copies of what is read often; nobody waits for it. With nil
@@ -216,9 +214,6 @@ func New(cfg Config) *Coordinator {
 	}
 	if cfg.FlushMissed == nil {
 		cfg.FlushMissed = func(context.Context) error { return nil }
-	}
-	if cfg.WideCells == nil {
-		cfg.WideCells = func() bool { return true }
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)

@@ -13,16 +13,7 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
-	"ashlar/placement/topology"
 )
-
-// withOpenGrants is withWriter in a cluster whose hosts all accept open grants.
-func withOpenGrants(t *testing.T, test func(*testing.T, *cluster, *writingGateway)) {
-	withWriter(t, 12, 8*ashlar.MiB, func(t *testing.T, k *cluster, g *writingGateway) {
-		k.edit(func(m *topology.Map) { m.Level = topology.Level5 })
-		test(t, k, g)
-	})
-}
 
 func expecting(n int) wire.WriteRequest {
 	return wire.WriteRequest{Key: "k", Bytes: -1, Expected: int64(n), Ack: wire.AckAll}
@@ -30,7 +21,7 @@ func expecting(n int) wire.WriteRequest {
 
 // eachWriter runs a test with a gateway's and a coordinator's way to write.
 func eachWriter(t *testing.T, test func(*testing.T, *cluster, func(wire.WriteRequest, io.Reader) (ashlar.Extent, error))) {
-	withOpenGrants(t, func(t *testing.T, k *cluster, g *writingGateway) {
+	withWriter(t, 12, 8*ashlar.MiB, func(t *testing.T, k *cluster, g *writingGateway) {
 		test(t, k, func(req wire.WriteRequest, body io.Reader) (ashlar.Extent, error) {
 			ext, accepted, err := g.TryWrite(t.Context(), req, body)
 			if !accepted {
@@ -39,7 +30,7 @@ func eachWriter(t *testing.T, test func(*testing.T, *cluster, func(wire.WriteReq
 			return ext, err
 		})
 	})
-	withOpenGrants(t, func(t *testing.T, k *cluster, _ *writingGateway) {
+	withWriter(t, 12, 8*ashlar.MiB, func(t *testing.T, k *cluster, _ *writingGateway) {
 		test(t, k, func(req wire.WriteRequest, body io.Reader) (ashlar.Extent, error) {
 			return k.c.WriteStripes(t.Context(), req, body)
 		})
@@ -86,7 +77,7 @@ func TestAnExpectedLengthGivesTheExtentOfTheRealOne(t *testing.T) {
 }
 
 func TestShrinkingNeverCostsSpace(t *testing.T) {
-	withOpenGrants(t, func(t *testing.T, k *cluster, _ *writingGateway) {
+	withWriter(t, 12, 8*ashlar.MiB, func(t *testing.T, k *cluster, _ *writingGateway) {
 		raw := func(size, expected int) int {
 			req := wire.WriteRequest{Key: "k", Bytes: int64(size), Expected: int64(expected)}
 			ext, err := k.c.WriteStripes(t.Context(), req, bytes.NewReader(make([]byte, size)))
@@ -133,7 +124,7 @@ func TestAFailedBodyOfExpectedLengthLeavesNothing(t *testing.T) {
 }
 
 func TestHostsLearnTheRealLengthOfMissedPieces(t *testing.T) {
-	withOpenGrants(t, func(t *testing.T, k *cluster, g *writingGateway) {
+	withWriter(t, 12, 8*ashlar.MiB, func(t *testing.T, k *cluster, g *writingGateway) {
 		k.disks[1].set(fault{dead: true})
 		req := expecting(5 * testStripe)
 		req.Ack = wire.AckQuorum
@@ -153,7 +144,7 @@ func TestHostsLearnTheRealLengthOfMissedPieces(t *testing.T) {
 }
 
 func TestACompressedBodyMayArriveMoreSlowly(t *testing.T) {
-	withOpenGrants(t, func(t *testing.T, k *cluster, _ *writingGateway) {
+	withWriter(t, 12, 8*ashlar.MiB, func(t *testing.T, k *cluster, _ *writingGateway) {
 		for _, c := range []struct {
 			req    wire.WriteRequest
 			rate   int64 // bytes a second
@@ -175,17 +166,8 @@ func TestACompressedBodyMayArriveMoreSlowly(t *testing.T) {
 	})
 }
 
-func TestOlderHostsGetNoOpenGrant(t *testing.T) {
-	withWriter(t, 12, 8*ashlar.MiB, func(t *testing.T, _ *cluster, g *writingGateway) {
-		body := &countingReader{}
-		if _, accepted, _ := g.TryWrite(t.Context(), expecting(testStripe), body); accepted || body.n > 0 {
-			t.Errorf("accepted %t after %d reads", accepted, body.n)
-		}
-	})
-}
-
 func TestAnOpenGrantLeavesOnlyTheLengthOpen(t *testing.T) {
-	withOpenGrants(t, func(t *testing.T, k *cluster, g *writingGateway) {
+	withWriter(t, 12, 8*ashlar.MiB, func(t *testing.T, k *cluster, g *writingGateway) {
 		var own atomic.Pointer[wire.Grant]
 		g.link = func(_ context.Context, _ ashlar.HostID, p *wire.NewPiece) error {
 			if p != nil {

@@ -63,22 +63,19 @@ func TestWideCellsWithAnyMemoryAndLostDisks(t *testing.T) {
 	}
 }
 
-func TestWideCellsOnlyWhereAllCanReadThem(t *testing.T) {
-	olderHost := func(_ *topology.Settings, c *Config) { c.WideCells = func() bool { return false } }
+func TestWhichExtentsHaveWideCells(t *testing.T) {
 	for name, c := range map[string]struct {
 		options []option
 		bytes   int
 		want    bool
 	}{
-		"new cluster":      {[]option{wideCells}, 3e6, true},
-		"upgraded cluster": {nil, 3e6, false},
-		"older host":       {[]option{wideCells, olderHost}, 3e6, false},
-		"copies":           {[]option{wideCells}, 1000, false},
-		"no copies":        {[]option{wideCells, codes(ashlar.Code{K: 8, M: 4}, ashlar.Code{K: 2, M: 2})}, 3e6, false},
+		"new cluster":  {[]option{wideCells}, 3e6, true},
+		"not migrated": {nil, 3e6, false},
+		"copies":       {[]option{wideCells}, 1000, false},
+		"no copies":    {[]option{wideCells, codes(ashlar.Code{K: 8, M: 4}, ashlar.Code{K: 2, M: 2})}, 3e6, false},
 	} {
 		k, data := newCluster(t, 12, c.options...), randomBytes(c.bytes, 1)
 		ext := k.write(t, "k", data)
-		// An older host reads an extent if its codes are possible, and deletes as many pieces as they have.
 		if ext.WideCells() != c.want || possible(ext.Small) == c.want || ext.Small.Pieces() != k.m.Load().Settings.Small.Pieces() {
 			t.Errorf("%s: %+v", name, ext)
 		}

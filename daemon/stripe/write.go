@@ -57,7 +57,7 @@ func (c *Coordinator) newUpload(ctx context.Context, m *topology.Map, class topo
 	u.fitMemory()
 	u.allowForTags()
 	u.allowForShrinking()
-	if m.Settings.WideCells && u.ext.Large.K > 1 && c.cfg.WideCells() {
+	if m.Settings.WideCells && u.ext.Large.K > 1 {
 		u.ext = u.ext.WithWideCells()
 	}
 	u.body = &source{r: body, got: &u.receiving.bytes}

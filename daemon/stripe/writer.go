@@ -82,7 +82,7 @@ func (w *Writer) Close() {
 func (w *Writer) TryWrite(ctx context.Context, req wire.WriteRequest, body io.Reader) (_ ashlar.Extent, accepted bool, _ error) {
 	m := w.c.cfg.Maps()
 	length, grant := req.Bytes, wire.NewGrant
-	if length < 0 && m.Formed() && m.Supports(topology.Level5) {
+	if length < 0 && m.Formed() {
 		length, grant = req.Expected, wire.NewOpenGrant
 	}
 	if !m.Formed() || length <= 0 || req.Epoch > m.Epoch {
@@ -113,7 +113,7 @@ func (w *Writer) TryWrite(ctx context.Context, req wire.WriteRequest, body io.Re
 // usable reports whether the cluster is in a state for direct writes. A single host has no detour
 // to save, and would receive the parity too.
 func (w *Writer) usable(m *topology.Map) bool {
-	if since := w.paused.Load(); !m.Supports(topology.Level4) || since != nil && time.Since(*since) < directPause {
+	if since := w.paused.Load(); since != nil && time.Since(*since) < directPause {
 		return false
 	}
 	up := 0

@@ -76,7 +76,7 @@ const testStripe = 256 * ashlar.KiB
 func withWriter(t *testing.T, disks int, memory int64, test func(*testing.T, *cluster, *writingGateway)) {
 	synctest.Test(t, func(t *testing.T) {
 		k := newCluster(t, disks, func(s *topology.Settings, _ *Config) { s.StripeBytes, s.SmallMax = testStripe, 4*ashlar.KiB })
-		k.edit(func(m *topology.Map) { m.Level, m.Groups[0].Disks = topology.Level4, m.Groups[0].Disks[:12] })
+		k.edit(func(m *topology.Map) { m.Level, m.Groups[0].Disks = topology.Level6, m.Groups[0].Disks[:12] })
 		g := &writingGateway{hosts: map[ashlar.HostID]*Coordinator{}}
 		for id := range k.hosts {
 			cfg := k.c.cfg
@@ -224,9 +224,8 @@ func TestDirectWritesUseHandoffDisksAndLeaveNothingIfTheyFail(t *testing.T) {
 
 func TestDirectWritesAreDeclinedBeforeTheBody(t *testing.T) {
 	for name, prepare := range map[string]func(*cluster, *writingGateway){
-		"an older release": func(k *cluster, _ *writingGateway) { k.edit(func(m *topology.Map) { m.Level = topology.Level3 }) },
-		"a single host":    func(k *cluster, _ *writingGateway) { k.edit(func(m *topology.Map) { m.Hosts = m.Hosts[:1] }) },
-		"a stale map":      func(k *cluster, g *writingGateway) { g.stale = k.m.Load(); k.edit(func(*topology.Map) {}) },
+		"a single host": func(k *cluster, _ *writingGateway) { k.edit(func(m *topology.Map) { m.Hosts = m.Hosts[:1] }) },
+		"a stale map":   func(k *cluster, g *writingGateway) { g.stale = k.m.Load(); k.edit(func(*topology.Map) {}) },
 		"copies": func(k *cluster, _ *writingGateway) {
 			k.edit(func(m *topology.Map) { m.Settings.SmallMax = testStripe })
 		},

@@ -24,7 +24,7 @@ const (
 	pathPrefix    = "/bytes/1/"
 	kindHeader    = "Ashlar-Kind"
 	requestHeader = "Ashlar-Request"
-	// sumHeader has the CRC-32C of a request or a result. Versions 1 to 4 send it only with the result of a Fetch.
+	// sumHeader has the CRC-32C of a request or a result.
 	sumHeader = "Ashlar-Crc32c"
 	// classHeader has the caller's class (classOf), unless that is 0. A host that does not
 	// know the header serves the call like a client's.

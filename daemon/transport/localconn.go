@@ -25,7 +25,6 @@ type LocalConn struct {
 	secure *TLSConn // through which a revocation closes the socket; nil without certificates
 	window *Window  // nil if the system provides none
 	out    pairConn
-	chunks *chunkWriter // nil unless the daemon is of version 4
 	closed atomic.Bool
 
 	gathered *block // nil unless writes are gathered
@@ -43,9 +42,6 @@ func (c *LocalConn) State() *tls.ConnectionState { return c.state }
 
 // Write implements net.Conn.
 func (c *LocalConn) Write(p []byte) (int, error) {
-	if c.chunks != nil {
-		return c.chunks.Write(p)
-	}
 	if c.gathered != nil && len(p) <= gatherMax && c.pending+len(p) <= blockBytes {
 		c.pending += copy(c.gathered[c.pending:], p)
 		return len(p), nil

@@ -91,9 +91,6 @@ func (c *LocalConn) receiveShared() error {
 	case len(fds) == 0:
 		return nil
 	}
-	if len(fds) > 1 {
-		c.chunks = &chunkWriter{socket: c.out}
-	}
 	c.window, err = mapWindow(fds[0], unix.PROT_READ)
 	return err
 }

@@ -52,7 +52,7 @@ type BackupRequest struct {
 }
 
 // BackupReply is the answer: of BackupPin the applied index, of BackupExport
-// a page of rows and, from feature level 4 on, that index.
+// a page of rows and that index.
 type BackupReply struct {
 	Index uint64
 	Page  meta.ScanPage
@@ -81,7 +81,7 @@ func (p ReplicaPosition) Page() meta.ScanPage {
 	return meta.ScanPage{Rows: rows}
 }
 
-// PositionOf reads the reply to BackupPosition. An older release tells only the end of its log.
+// PositionOf reads the reply to BackupPosition. A replica without entries has no rows in it.
 func PositionOf(reply BackupReply) ReplicaPosition {
 	rows := reply.Page.Rows
 	if len(rows) < 2 {

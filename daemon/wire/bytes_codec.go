@@ -175,7 +175,7 @@ func (c *codec) writeRequest(r *WriteRequest) {
 
 func (c *codec) extent(e *ashlar.Extent) {
 	integer(c, &e.Write)
-	part := uint64(e.Table)<<32 | uint64(e.Part) // versions 1 and 2 reject any table but 0
+	part := uint64(e.Table)<<32 | uint64(e.Part)
 	if c.uint(&part); c.reading {
 		if e.Table, e.Part = uint8(part>>32), uint32(part); part>>40 != 0 {
 			c.fail()

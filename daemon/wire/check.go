@@ -7,7 +7,7 @@ import (
 )
 
 // Checker is a host that takes part in comparing the metadata rows with the disks. Request and
-// reply are messages of package census. A call to a host of an older release is Invalid or Denied.
+// reply are messages of package census.
 type Checker interface {
 	CheckStripes(ctx context.Context, request []byte) (reply []byte, err error)
 }

@@ -71,13 +71,10 @@ type Count struct {
 	Displaced uint64 `json:"pieces_displaced"`
 	// Objects names the first of those with stripes that are at risk, lost or unknown.
 	Objects []CountObject `json:"objects"`
-	// Silent hosts did not respond: what their disks hold counts as missing. Old ones run a
-	// version that cannot list its pieces and were asked for single ones: stripes that are on
-	// such hosts alone were not seen.
+	// Silent hosts did not respond: what their disks hold counts as missing.
 	Silent []string `json:"hosts_silent"`
-	Old    []string `json:"hosts_old"`
 	// RowsChecked: every metadata row was compared with the disks, so stripes without any piece
-	// are counted too. RowsError says why not; it is empty if an older release counted.
+	// are counted too. RowsError says why not; it is empty in a stored count of version 2.
 	RowsChecked bool   `json:"rows_checked"`
 	RowsError   string `json:"rows_error,omitempty"`
 	// Unnamed stripes, of UnnamedBytes of data, have no row and are not in the trash. They are

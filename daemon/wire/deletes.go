@@ -12,7 +12,7 @@ import (
 // DeletePiecesMax is the most ids of one DeletePieces.
 const DeletePiecesMax = 1024
 
-// singleDeletesMax bounds the calls at once to a host that takes no batch: each has a connection.
+// singleDeletesMax bounds the calls at once for the pieces that a batch has left: each has a connection.
 const singleDeletesMax = 4
 
 // DeletePieces deletes pieces of one disk together, so that their tombstones share a flush.
@@ -26,7 +26,7 @@ func DeletePieces(ctx context.Context, host Pieces, disk ashlar.DiskID, epoch as
 		switch {
 		case err == nil && len(got) == len(ids):
 			done = got // the others are sent again, to learn why they failed
-		case err != nil && !ashlar.Is(err, ashlar.Invalid) && !ashlar.Is(err, ashlar.Denied): // both: an older release
+		case err != nil:
 			for i := range errs {
 				errs[i] = err
 			}

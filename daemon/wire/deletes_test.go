@@ -7,7 +7,6 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -30,39 +29,34 @@ func (d *deleter) DeletePiece(_ context.Context, disk ashlar.DiskID, epoch ashla
 	return nil
 }
 
-func TestDeletePiecesOnNewAndOldHosts(t *testing.T) {
-	for release, want := range map[string]int32{"new": 2, "old": 11} {
-		d := &deleter{}
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		server := NewBytesServer(BytesConfig{Pieces: d, Stripes: d, Memory: buffer.NewPool().Share(ashlar.MiB)})
-		go server.Serve(l)
-		defer server.Close()
-		host := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: l.Addr().String()})
-		var calls atomic.Int32
-		front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			calls.Add(1)
-			if release == "old" && strings.HasSuffix(r.URL.Path, callPurge) {
-				r.URL.Path += "-unknown"
-			}
-			host.ServeHTTP(w, r)
-		}))
-		conn := DialBytes(front.Listener.Addr().String())
-		ids := make([]PieceID, 10)
-		for i := range ids {
-			ids[i].Index = uint8(i)
-		}
-		for i, err := range DeletePieces(t.Context(), conn, ashlar.DiskID{7}, 9, ids) {
-			if _, gone := d.gone.Load(ids[i]); gone != (err == nil) || ashlar.Is(err, ashlar.Stale) != (i == 3) || gone == (i == 3) {
-				t.Errorf("%s host, piece %d: deleted %v, %v", release, i, gone, err)
-			}
-		}
-		if calls.Load() != want {
-			t.Errorf("%s host: %d calls, want %d", release, calls.Load(), want)
-		}
-		conn.Close()
-		front.Close()
+func TestDeletePiecesRepeatsOnlyTheFailedOnes(t *testing.T) {
+	d := &deleter{}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
 	}
+	server := NewBytesServer(BytesConfig{Pieces: d, Stripes: d, Memory: buffer.NewPool().Share(ashlar.MiB)})
+	go server.Serve(l)
+	defer server.Close()
+	host := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: l.Addr().String()})
+	var calls atomic.Int32
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		calls.Add(1)
+		host.ServeHTTP(w, r)
+	}))
+	conn := DialBytes(front.Listener.Addr().String())
+	ids := make([]PieceID, 10)
+	for i := range ids {
+		ids[i].Index = uint8(i)
+	}
+	for i, err := range DeletePieces(t.Context(), conn, ashlar.DiskID{7}, 9, ids) {
+		if _, gone := d.gone.Load(ids[i]); gone != (err == nil) || ashlar.Is(err, ashlar.Stale) != (i == 3) || gone == (i == 3) {
+			t.Errorf("piece %d: deleted %v, %v", i, gone, err)
+		}
+	}
+	if calls.Load() != 2 {
+		t.Errorf("%d calls, want 2", calls.Load())
+	}
+	conn.Close()
+	front.Close()
 }

@@ -30,7 +30,7 @@ func NewGrant(bucket ashlar.BucketID, key string, e ashlar.Extent) *Grant {
 }
 
 // NewOpenGrant is NewGrant for a body of unknown length. It stays valid if the extent's Bytes and Table
-// change, so each call states the extent as far as it is known. Hosts below topology.Level5 reject it.
+// change, so each call states the extent as far as it is known.
 func NewOpenGrant(bucket ashlar.BucketID, key string, e ashlar.Extent) *Grant {
 	return newGrant(bucket, key, e, true)
 }

@@ -16,7 +16,7 @@ const relayHeader = "ashlar-relay"
 type relayKey struct{}
 
 // BindRelay returns a view of one host that asks it to pass each Get, Scan and Commit on to another
-// host, which the caller cannot reach. A host of an older release responds itself.
+// host, which the caller cannot reach.
 func BindRelay(via Shards, to ashlar.HostID) Shards {
 	calls := relayedCalls{meta.CallsOf(via), to}
 	return &relayedShards{meta.PlainOf(calls), unrelayed{via}, calls}

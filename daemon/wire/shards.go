@@ -59,12 +59,11 @@ type RaftMessage struct {
 	Raft     *raftpb.Message
 	Birth    *Birth
 	// Quiet is the sender's term and commit index. It stands for a heartbeat or its response.
-	// Version 4 and older drop such a message.
 	Quiet *Position
 	// Durable is how far the life of the sender is on its disk. It rides on
 	// messages of raft.
 	Durable Position
-	// Mark names the history of the sender. It is zero if that runs an older release.
+	// Mark names the history of the sender.
 	Mark journal.Mark
 }
 
@@ -91,7 +90,7 @@ type Birth struct {
 	Voters []ashlar.ReplicaID
 	// Position, in a question of a replica that has state, is what it finds on its
 	// disk: the term, and the last index of its log. With Behind, it is how far the
-	// asker was; version 4 and older leave it zero.
+	// asker was.
 	Position Position
 	// Behind says in an answer that the asker was further once.
 	Behind bool

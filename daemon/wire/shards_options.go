@@ -43,8 +43,7 @@ func receivedOptions(ctx context.Context, d *shardspb.Demands) meta.Options {
 	return o
 }
 
-// optionsToPB returns nil for a call without options. Versions 1 and 2 ignore the message. Every guard
-// holds there, because no partition moves below feature level 3.
+// optionsToPB returns nil for a call without options.
 func optionsToPB(o meta.Options) *shardspb.Demands {
 	if o.IsZero() {
 		return nil

@@ -41,7 +41,7 @@ func (s State) String() string {
 	return names[s]
 }
 
-// Condition is what a daemon reports of a disk's state. It is zero from version 5 and earlier.
+// Condition is what a daemon reports of a disk's state.
 type Condition struct {
 	State State
 	// Why describes all of the disk's faults, for people.

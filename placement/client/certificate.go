@@ -38,9 +38,6 @@ func (c *Client) Renew(ctx context.Context) (*wire.CertificateReply, error) {
 func (c *Client) Revoke(ctx context.Context, role wire.Role, name string) (ashlar.Epoch, error) {
 	const op = "placement: revoke"
 	reply, err := command(ctx, c, op, member.RemoveHost, &wire.RemoveHostRequest{Revoke: &wire.Revocation{Role: string(role), Name: name}})
-	if err == nil && !reply.GetRevoked() {
-		err = ashlar.E(op, name, ashlar.Unavailable, errors.New("a placement member is of an older release: upgrade all members first"))
-	}
 	return ashlar.Epoch(reply.GetEpoch()), err
 }
 

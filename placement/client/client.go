@@ -96,12 +96,13 @@ type Client struct {
 	mu struct {
 		sync.Mutex
 		current *topology.Map
-		encoded []byte        // current as a member sent it; nil if one did that knows no changes
+		encoded []byte        // current as a member sent it, or nil
 		changed chan struct{} // closed when current changes
 		host    ashlar.HostID
 
 		contact      contact
 		disturbances uint64
+		unmigrated   bool // the last map that a member sent awaits its migration
 	}
 }
 
@@ -184,7 +185,7 @@ func (c *Client) Heard() time.Time {
 func (c *Client) self() health.Service {
 	s := c.service
 	s.Certificate, s.Authority = c.identity.Terms()
-	s.TLSOptional, s.MapFormat, s.Level = c.identity.Optional(), topology.FormatClasses, topology.CurrentLevel()
+	s.TLSOptional, s.Level = c.identity.Optional(), topology.CurrentLevel()
 	if waits := c.waitsForSpace.Load(); waits != nil {
 		s.WaitsForSpace = (*waits)()
 	}
@@ -261,9 +262,19 @@ func (c *Client) Wait(ctx context.Context, ok func(*topology.Map) bool) (*topolo
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return nil, ashlar.E("placement: wait for map", "", ashlar.Unavailable, context.Cause(ctx))
+			return nil, ashlar.E("placement: wait for map", "", ashlar.Unavailable, c.explainWait(context.Cause(ctx)))
 		}
 	}
+}
+
+// explainWait adds to the cause that the quorum's map is ignored, if it is.
+func (c *Client) explainWait(cause error) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.mu.unmigrated {
+		return fmt.Errorf("%w: %w", cause, ErrUnmigrated)
+	}
+	return cause
 }
 
 // HostID returns the id that the quorum gave to this host, or 0.
@@ -273,22 +284,26 @@ func (c *Client) HostID() ashlar.HostID {
 	return c.mu.host
 }
 
-// accept takes a map if it is newer. It reports whether it was.
-func (c *Client) accept(w *wire.Map) (bool, error) {
-	m, err := wire.ToMap(w)
-	if err != nil {
-		return false, err
-	}
-	return c.take(m, nil), nil
-}
+// ErrUnmigrated says why the client has no map. It also holds until the first leader of this release is elected.
+var ErrUnmigrated = fmt.Errorf("the cluster map is that of a release before version %d, and needs a majority of upgraded placement members: %s",
+	topology.LevelMin, topology.UpgradeAdvice)
 
-// take is accept for a map that was read.
-func (c *Client) take(m *topology.Map, encoded []byte) bool {
+// take makes a map the current one if it is newer. It ignores one that awaits its migration, so that
+// nothing is written beside a release that would misread it.
+func (c *Client) take(m *topology.Map, encoded []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if m.AwaitsMigration() {
+		if !c.mu.unmigrated {
+			c.log.Warn("waiting for the upgrade of the placement quorum", "reason", ErrUnmigrated)
+		}
+		c.mu.unmigrated = true
+		return
+	}
+	c.mu.unmigrated = false
 	// A map without hosts belongs to nobody yet: a backup may take its place.
 	if cur := c.mu.current; cur != nil && (m.Epoch <= cur.Epoch || m.Cluster != cur.Cluster && len(cur.Hosts) > 0) {
-		return false
+		return
 	}
 	if c.mu.current != nil && disturbed(c.mu.current, m) {
 		c.mu.disturbances++
@@ -297,7 +312,6 @@ func (c *Client) take(m *topology.Map, encoded []byte) bool {
 	c.mu.current, c.mu.encoded = m, encoded
 	close(c.mu.changed)
 	c.mu.changed = make(chan struct{})
-	return true
 }
 
 // Status asks for the cluster's status. Any member gives the same answer.
@@ -326,7 +340,7 @@ func (c *Client) status(ctx context.Context, req *wire.StatusRequest) (health.St
 	}
 	st, _, err := hedge(ctx, c, op, 0, ask, req)
 	if last := leaderless.Load(); err != nil && last != nil {
-		return last.WithoutQuorum(), nil // members of versions 1 to 4 evaluate their map as if it were current
+		return *last, nil
 	}
 	return st, err
 }
@@ -356,12 +370,12 @@ func (c *Client) Hosts(ctx context.Context) ([]health.Host, error) {
 }
 
 // History returns what the quorum keeps of the past: the last events, and how full the cluster
-// was. Unavailable while all members that answer are of a release that keeps nothing.
+// was.
 func (c *Client) History(ctx context.Context) (health.History, error) {
 	const op = "placement: history"
 	reply, _, err := hedge(ctx, c, op, 0, member.History, &wire.HistoryRequest{})
 	if err != nil || len(reply.GetHistory()) == 0 {
-		return health.History{}, olderRelease(err)
+		return health.History{}, err
 	}
 	return decode[health.History](op, reply.GetHistory(), nil)
 }
@@ -380,15 +394,7 @@ func (c *Client) MoveReplica(ctx context.Context, shard ashlar.ShardID, from, to
 // what there is, or too many), Denied (the cluster is not formed), Unavailable.
 func (c *Client) DoubleGroups(ctx context.Context, groups int) (ashlar.Epoch, error) {
 	reply, _, err := hedgeWithin(ctx, c, "placement: double groups", 0, mapTimeout, mapHedgeAfter, member.DoubleGroups, &wire.DoubleGroupsRequest{Groups: uint32(groups)})
-	return ashlar.Epoch(reply.GetEpoch()), olderRelease(err)
-}
-
-// olderRelease puts into words that no member knows the call.
-func olderRelease(err error) error {
-	if e := (*ashlar.Error)(nil); errors.As(err, &e) && status.Code(e.Err) == codes.Unimplemented {
-		return ashlar.E(e.Op, "", ashlar.Unavailable, errors.New("a member of the placement quorum runs version 1: upgrade all members first"))
-	}
-	return err
+	return ashlar.Epoch(reply.GetEpoch()), err
 }
 
 // Restore gives the map of a backup, as of created, to a quorum that has none

@@ -102,9 +102,7 @@ func TestNeverBackwards(t *testing.T) {
 	}
 	changed := c.Changed()
 	for _, tt := range []struct{ give, want uint64 }{{5, 5}, {3, 5}, {5, 5}, {6, 6}} {
-		if _, err := c.accept(mapOf(tt.give)); err != nil {
-			t.Fatal(err)
-		}
+		c.take(&topology.Map{Epoch: ashlar.Epoch(tt.give)}, nil)
 		if got := uint64(c.Map().Epoch); got != tt.want {
 			t.Errorf("after epoch %d the client has %d, want %d", tt.give, got, tt.want)
 		}
@@ -114,15 +112,10 @@ func TestNeverBackwards(t *testing.T) {
 	default:
 		t.Error("the change was not told")
 	}
-	mine := mapOf(7)
-	mine.Hosts = []*wire.Host{{Id: 1, Name: "a1", Zone: "a"}}
-	if ok, err := c.accept(mine); !ok || err != nil {
-		t.Fatal(ok, err)
-	}
-	other := mapOf(9)
-	other.Cluster = []byte("another cluster!")
-	if ok, err := c.accept(other); ok || err != nil || c.Map().Epoch != 7 {
-		t.Errorf("another cluster's map was taken: %v, %v", ok, err)
+	c.take(&topology.Map{Epoch: 7, Level: topology.CurrentLevel(), Hosts: []topology.Host{{ID: 1}}}, nil)
+	c.take(&topology.Map{Epoch: 9, Cluster: ashlar.ClusterID{1}}, nil)
+	if c.Map().Epoch != 7 {
+		t.Error("another cluster's map was taken")
 	}
 }
 

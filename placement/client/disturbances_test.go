@@ -18,6 +18,7 @@ import (
 func mapWithDisks(epoch ashlar.Epoch) *topology.Map {
 	return &topology.Map{
 		Epoch:  epoch,
+		Level:  topology.CurrentLevel(),
 		Hosts:  []topology.Host{{ID: 1}, {ID: 2}},
 		Disks:  []topology.Disk{{Host: 1, Doubt: 3}, {Host: 2}},
 		Groups: []topology.Group{{Disks: []topology.DiskNum{0}}},

@@ -31,13 +31,13 @@ func (c *Client) Imported(ctx context.Context, shard ashlar.ShardID, run ashlar.
 	return c.recoverShard(ctx, &wire.RecoverShardRequest{Shard: uint32(shard), Run: run[:], Imported: true})
 }
 
-// MarkUnfinished records a recovery that has work left. It is Denied while another one with rows is recorded,
-// and Invalid at a leader of version 4. Asking again is safe.
+// MarkUnfinished records a recovery that has work left. It is Denied while another one with rows is recorded.
+// Asking again is safe.
 func (c *Client) MarkUnfinished(ctx context.Context, u topology.Unfinished) (ashlar.Epoch, error) {
 	return c.recoverShard(ctx, &wire.RecoverShardRequest{Unfinished: wire.FromUnfinished(u)})
 }
 
-// ClearUnfinished removes that record. It is Invalid at a leader of version 4. Asking again is safe.
+// ClearUnfinished removes that record. Asking again is safe.
 func (c *Client) ClearUnfinished(ctx context.Context, u topology.Unfinished) (ashlar.Epoch, error) {
 	return c.recoverShard(ctx, &wire.RecoverShardRequest{Unfinished: wire.FromUnfinished(u), Finished: true})
 }

@@ -8,17 +8,12 @@ import (
 )
 
 // RecordFormats must succeed before one of these formats is first stored. Asking again is safe, and
-// costs nothing once the map has them. During an upgrade the quorum may not know the call, so a
-// failure is no error then: the gateways find the formats when the level rises. Errors: Unavailable.
+// costs nothing once the map has them. Errors: Unavailable.
 func (c *Client) RecordFormats(ctx context.Context, formats topology.StoredFormats) error {
-	m := c.Map()
-	if m != nil && formats&^m.Stored == 0 {
+	if m := c.Map(); m != nil && formats&^m.Stored == 0 {
 		return nil
 	}
 	_, _, err := hedge(ctx, c, "placement: record stored formats", 0, member.RecordFormats, &wire.RecordFormatsRequest{Formats: uint32(formats)})
-	if !m.Supports(topology.Level5) {
-		return nil
-	}
 	return err
 }
 

@@ -114,7 +114,10 @@ func (f *feed) next() error {
 	case reply.GetChange() != nil:
 		err = f.change(reply.GetChange())
 	case reply.GetMap() != nil:
-		_, err = f.c.accept(reply.GetMap())
+		var m *topology.Map
+		if m, err = wire.ToMap(reply.GetMap()); err == nil {
+			f.c.take(m, nil)
+		}
 	}
 	if err != nil {
 		f.c.log.Error("placement map rejected", "member", f.from.addr, "error", err)

@@ -2,11 +2,13 @@ package client
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"ashlar"
 	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 )
@@ -54,4 +56,24 @@ func TestChangeThatDoesNotFit(t *testing.T) {
 	}
 	cancel()
 	<-done
+}
+
+func TestAMapThatAwaitsItsMigrationIsIgnored(t *testing.T) {
+	c := newClient(t, serve(t, &fake{}))
+	at := func(epoch ashlar.Epoch, level topology.Level) *topology.Map {
+		return &topology.Map{Epoch: epoch, Level: level, Hosts: []topology.Host{{ID: 1}}}
+	}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	for level := range topology.LevelMin {
+		c.take(at(1, level), nil)
+		if m, err := c.Wait(ended, func(m *topology.Map) bool { return m != nil }); !errors.Is(err, ErrUnmigrated) {
+			t.Errorf("level %d: %+v, %v", level, m, err)
+		}
+	}
+	c.take(at(2, topology.LevelMin), nil)
+	c.take(at(3, topology.LevelMin-1), nil) // a member of version 5 has been elected
+	if m := c.Map(); m == nil || m.Epoch != 2 {
+		t.Errorf("the client has %+v", m)
+	}
 }

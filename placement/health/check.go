@@ -10,9 +10,9 @@ import (
 )
 
 // Check is what a host reports of the data check, which compares the metadata rows with the
-// indexes of the disks (daemon/census). A host of an older release reports none.
+// indexes of the disks (daemon/census).
 type Check struct {
-	// Steps changes whenever the host advances a data check. It is 0 from versions 1 to 5.
+	// Steps changes whenever the host advances a data check.
 	Steps uint64 `json:"-"`
 	// ConsistencyError says why the host's consistency check (daemon/rollcall) has stalled.
 	ConsistencyError string `json:"-"`
@@ -45,7 +45,7 @@ type Check struct {
 // CheckOverflow is the Error of a check that has only found more work than the repairs accept at once.
 const CheckOverflow = "more pieces are missing than the repair queues hold"
 
-// These parts of a Check's Error select the remedy. Older releases send them too, so they must not be reworded.
+// These parts of a Check's Error select the remedy. Version 6 sends them too, so they must not be reworded.
 const (
 	// CheckSilent precedes the names of the hosts, or the disk, that did not respond.
 	CheckSilent = "no response from "
@@ -194,8 +194,8 @@ func hostRemedy(host Stalled) string {
 
 // KeepsReplaced reports whether the hosts keep the trash and the orphans of keys with a version that may be
 // unreadable. A restore of disks may have taken the pieces of that version, and those that it replaced
-// are then the last copy. Below Level3 no data check may run, and nothing would end the wait.
-func KeepsReplaced(m *topology.Map) bool { return m.Supports(topology.Level3) && m.CheckDue }
+// are then the last copy.
+func KeepsReplaced(m *topology.Map) bool { return m != nil && m.CheckDue }
 
 // Accounted reports whether every object is known to be readable without the disks that are
 // offline. Until then, any of those may hold the only copy of something.

@@ -11,13 +11,8 @@ import (
 )
 
 func TestReplacedDataIsKeptWhileACheckIsDue(t *testing.T) {
-	for _, c := range []struct {
-		level     topology.Level
-		due, kept bool
-	}{{topology.Level3, true, true}, {topology.Level3, false, false}, {topology.Level2, true, false}} {
-		if KeepsReplaced(&topology.Map{Level: c.level, CheckDue: c.due}) != c.kept {
-			t.Errorf("%+v", c)
-		}
+	if !KeepsReplaced(&topology.Map{CheckDue: true}) || KeepsReplaced(&topology.Map{}) {
+		t.Error("it does not follow CheckDue")
 	}
 }
 

@@ -28,8 +28,6 @@ type DiskRow struct {
 	Faulty bool `json:"faulty"`
 	// Current is false while its host does not report. The figures are then outdated or missing.
 	Current bool `json:"current"`
-	// Older says that its host or the placement leader runs version 5 or earlier, which reports less.
-	Older bool `json:"older_release,omitempty"`
 	// Movement is "rebuilding" or "moving" while its data goes to other disks, or else "receiving" or empty.
 	Movement string `json:"movement,omitempty"`
 }
@@ -51,7 +49,6 @@ func NewDiskTable(hosts []Host, moves *Progress) DiskTable {
 	for _, h := range hosts {
 		for _, d := range h.Disks {
 			r := DiskRow{Disk: d, Host: h.Name, Zone: h.Zone, Rack: h.Rack, Current: d.Heard && h.State == topology.HostUp.String()}
-			r.Older = r.Current && h.Level < topology.Level6
 			if d.Groups > 0 {
 				r.Movement = cmp.Or(movements[d.Name], movements[h.Name])
 			}
@@ -79,8 +76,6 @@ func (r *DiskRow) status() string {
 	switch {
 	case r.hasOwnFault():
 		return r.State
-	case r.Code == DiskReplace: // from a leader of version 5
-		return diskstate.AwaitingReplacement.String()
 	case r.Code == DiskSmartCode:
 		return "smart-warning"
 	case r.Code != "":
@@ -146,24 +141,6 @@ func (t DiskTable) GroupBy(key func(*DiskRow) string) (groups []DiskTable) {
 		groups[index[k]] = append(groups[index[k]], t[i])
 	}
 	return groups
-}
-
-// Caveat says what older releases leave out of the table, or nothing.
-func (t DiskTable) Caveat() string {
-	var hosts []string
-	for i := range t {
-		if t[i].Older && t[i].State == "" {
-			return "The placement leader runs an older release, so errors, latency and most faults of working disks are unknown."
-		}
-		if t[i].Older {
-			hosts = append(hosts, t[i].Host)
-		}
-	}
-	if len(hosts) == 0 {
-		return ""
-	}
-	slices.Sort(hosts)
-	return "An older release runs on " + few(slices.Compact(hosts)) + ". It reports no latency, and no slow or corrupting disk."
 }
 
 // DiskCells are the figures of a row for people. What is not known now is empty.

@@ -126,10 +126,7 @@ func (p *Progress) estimate(f MoveFacts, unlisted Work) int64 {
 		return 0
 	}
 	seconds := float64(p.BytesLeft) / float64(p.BytesPerSecond)
-	switch {
-	case f.OlderRate > 0 && len(p.Moving) == 0: // older hosts are slower, and nobody takes over their share
-		seconds = max(seconds, float64(unlisted.Bytes)/float64(f.OlderRate))
-	case f.OlderRate == 0 && f.EffortRate > 0:
+	if f.EffortRate > 0 {
 		seconds = float64(f.Listed.Left.Plus(unlisted).Effort()) / float64(f.EffortRate)
 	}
 	if !pastSlowStart(float64(p.BytesDone)/float64(p.BytesPerSecond), seconds) {

@@ -75,7 +75,7 @@ func (t *seats) state(m *topology.Map, f Facts, i int) diskstate.State {
 		return diskstate.Missing
 	case failed && !t.needed(m, i), !failed && t.emptied(m, f, i):
 		return diskstate.AwaitingReplacement
-	case failed && facts.Condition.State < diskstate.Hanging: // as version 5 reports it
+	case failed && facts.Condition.State < diskstate.Hanging:
 		return diskstate.Failed
 	}
 	return facts.Condition.State

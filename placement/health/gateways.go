@@ -11,8 +11,7 @@ import (
 	"ashlar/placement/topology"
 )
 
-// GatewayReport is what a gateway reports about its secrets and its work. It is zero for other services
-// and for gateways of versions 1 and 2.
+// GatewayReport is what a gateway reports about its secrets and its work. It is zero for other services.
 type GatewayReport struct {
 	// Keyring and RootKey are digests. They are only compared, and appear in no status.
 	Keyring, RootKey string
@@ -24,10 +23,10 @@ type GatewayReport struct {
 	HTTPS Term
 	// StalledPartition names a split or move that keeps failing, and the cause.
 	StalledPartition string
-	// FailingJob names another background job that keeps failing, and the cause. Versions 1 to 3 report none.
+	// FailingJob names another background job that keeps failing, and the cause.
 	FailingJob string
 	// KeyringMismatch says why its keys are not the cluster's. It is then not ready, and rejects
-	// writes. Problem repeats the text for leaders of version 4.
+	// writes.
 	KeyringMismatch string
 	// MissingShard is zero unless a bucket has a shard that the gateway's map lacks.
 	MissingShard BucketShard
@@ -38,7 +37,7 @@ type GatewayReport struct {
 	// SealsDiskKeys says that it has keys, and keeps topology.DiskKeys current. DiskKeysProblem says why that fails.
 	SealsDiskKeys   bool
 	DiskKeysProblem string
-	// Queues is zero while all targets keep up, and for versions 1 to 6.
+	// Queues is zero while all targets keep up, and for version 6.
 	Queues QueueReport
 }
 
@@ -61,9 +60,8 @@ func (f Facts) missingShard(m *topology.Map) BucketShard {
 
 // Gateway is a gateway that is online. Fields are only ever added.
 type Gateway struct {
-	// Name is the address of a service of version 1, which may be a gateway.
 	Name string `json:"name"`
-	// ReportsKeys is false for versions 1 and 2.
+	// ReportsKeys is false until it has read its keyring.
 	ReportsKeys  bool      `json:"reports_keys"`
 	Keys         string    `json:"keys,omitempty"`
 	HTTPSExpires time.Time `json:"https_expires,omitzero"`
@@ -71,9 +69,9 @@ type Gateway struct {
 	KeyringMismatch bool `json:"keyring_mismatch,omitempty"`
 }
 
-// gatewaysOf returns the services that are or may be gateways, by name.
+// gatewaysOf returns the gateways, by name.
 func gatewaysOf(all []Service) []Service {
-	gateways := slices.DeleteFunc(slices.Clone(all), func(s Service) bool { return s.Role != "gateway" && s.Role != "" })
+	gateways := slices.DeleteFunc(slices.Clone(all), func(s Service) bool { return s.Role != "gateway" })
 	slices.SortStableFunc(gateways, func(a, b Service) int { return cmp.Compare(a.Name, b.Name) })
 	return gateways
 }
@@ -113,7 +111,7 @@ func (r *raiser) keyrings() {
 // them only once all services can use them.
 func (r *raiser) diskKeys() {
 	all := slices.DeleteFunc(gatewaysOf(r.f.Services), func(s Service) bool { return !s.Gateway.SealsDiskKeys || s.Gateway.KeyringMismatch != "" })
-	older := slices.ContainsFunc(r.f.Services, func(s Service) bool { return s.FeatureLevel() < topology.Level7 })
+	older := slices.ContainsFunc(r.f.Services, func(s Service) bool { return s.Level < topology.Level7 })
 	if i := slices.IndexFunc(all, func(s Service) bool { return s.Gateway.DiskKeysProblem != "" }); i >= 0 {
 		r.add(KeysNotOnDisks, "", "correct the cause, and keep the keyring and the previous root secret until then",
 			"The data disks lack the current keys of gateway %s: %s.", all[i].Name, oneLine(all[i].Gateway.DiskKeysProblem))

@@ -123,7 +123,7 @@ type Status struct {
 	// Versions says which services run which build, the most common first. Who does not
 	// answer is not in it.
 	Versions []Version `json:"versions,omitempty"`
-	// FeatureLevel is the lowest of all services; 0 if it is not known.
+	// FeatureLevel is the lowest of all services.
 	FeatureLevel topology.Level `json:"feature_level,omitempty"`
 	Codes        []Code         `json:"codes"`
 	// Unauthenticated is nil if all services that respond require TLS.
@@ -175,7 +175,7 @@ type Capacity struct {
 	UsableBytes uint64 `json:"usable_bytes"`
 	UsedBytes   uint64 `json:"used_bytes"`
 	RawBytes    uint64 `json:"raw_bytes"`
-	// Pieces occupy UsedBytes. Hosts of versions 1 to 5 report none.
+	// Pieces occupy UsedBytes.
 	Pieces uint64 `json:"pieces,omitempty"`
 }
 
@@ -310,8 +310,8 @@ type Device struct{ Host, Why string }
 type DiskFacts struct {
 	Drive     Drive
 	UsedBytes uint64
-	Pieces    uint64 // 0 from versions 1 to 5
-	Content   []Held // none from versions 1 to 6
+	Pieces    uint64
+	Content   []Held // none from version 6
 	Room      DiskRoom
 	Reason    string // why it failed
 	Scrub     DiskScrub

@@ -21,7 +21,7 @@ type Host struct {
 	Refused []string `json:"refused,omitempty"`
 	// ForgottenShard is the highest metadata shard that the host has and the cluster map lacks, or zero.
 	ForgottenShard ashlar.ShardID `json:"forgotten_shard,omitempty"`
-	// Level is 0 if it is not known, as from a leader of version 5.
+	// Level is the release that the host last ran, or 0 if that is not known.
 	Level topology.Level `json:"feature_level,omitempty"`
 }
 
@@ -48,9 +48,8 @@ type Disk struct {
 	// State is "healthy" or the disk's gravest fault. It is "unknown" while its host does not report.
 	State string `json:"state"`
 	// Failing is set for a disk that should be emptied and replaced, even while it works.
-	Failing bool       `json:"failing,omitempty"`
-	Errors  DiskErrors `json:"errors"`
-	// Latency is zero from a host of version 5.
+	Failing bool        `json:"failing,omitempty"`
+	Errors  DiskErrors  `json:"errors"`
 	Latency DiskLatency `json:"latency,omitzero"`
 	// Scrubbing says that a pass runs at full speed, unless it is paused. ScrubPercent is how far that has come.
 	Scrubbing        bool      `json:"scrubbing,omitempty"`

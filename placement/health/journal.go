@@ -25,8 +25,8 @@ type JournalState uint8
 
 // The numbers are sent between services, so only append.
 const (
-	JournalUnknown  JournalState = iota // the shard has no leader, or one of an older release
-	JournalWaiting                      // it begins when no host runs an older release
+	JournalUnknown  JournalState = iota // the shard has no leader
+	_                                   // no longer sent
 	JournalStarting                     // it has no usable checkpoint yet
 	JournalComplete
 	JournalUnconfirmed // its pieces have not been found yet on disks that respond
@@ -35,7 +35,7 @@ const (
 	JournalComparing
 	// JournalNewer: the journal or another replica has changes that the leader lacks, so it does not serve.
 	JournalNewer
-	// JournalStoreDamaged: the only replica, or a leader of version 5, cannot read some rows, which the journal has.
+	// JournalStoreDamaged: the only replica cannot read some rows, which the journal has.
 	JournalStoreDamaged
 	// JournalMapNewer: the cluster map on the data disks has changes that the host's map lacks. Only shard 0 reports it.
 	JournalMapNewer
@@ -57,7 +57,7 @@ type Journal struct {
 	MapEpoch ashlar.Epoch
 	// PartitionsMoved is that of the same map. The shard remembers it even if the map is lost.
 	PartitionsMoved bool
-	// Overridden is the last topology.Shard.Overridden that the shard has obeyed. Version 5 does not report it.
+	// Overridden is the last topology.Shard.Overridden that the shard has obeyed.
 	Overridden ashlar.Epoch
 }
 
@@ -66,13 +66,11 @@ type Journals struct {
 	// Complete shards can be recovered from the data disks, but for the changes of their last Lag.
 	Complete int           `json:"shards_complete"`
 	Starting int           `json:"shards_starting"`
-	Waiting  int           `json:"shards_waiting"`
 	Unknown  int           `json:"shards_unknown"`
 	Lag      time.Duration `json:"lag_ns"`
 	// Unconfirmed shards were written, but their pieces have not been found yet on disks that respond.
 	Unconfirmed int `json:"shards_unconfirmed"`
-	// Behind shards lag by more than JournalLagMax, or cannot write a checkpoint. Cause is that of one
-	// of them, or else why a shard is waiting.
+	// Behind shards lag by more than JournalLagMax, or cannot write a checkpoint. Cause is that of one of them.
 	Behind int    `json:"shards_behind"`
 	Cause  string `json:"cause,omitempty"`
 }
@@ -83,23 +81,22 @@ func journals(all []Journal) *Journals {
 	for _, j := range all {
 		sum.Complete += one(j.State == JournalComplete)
 		sum.Starting += one(j.State == JournalStarting)
-		sum.Waiting += one(j.State == JournalWaiting)
 		sum.Unconfirmed += one(j.State == JournalUnconfirmed)
 		sum.Lag = max(sum.Lag, j.Lag)
-		behind := j.Lag > JournalLagMax || j.State != JournalWaiting && j.Error != ""
-		if j.Error != "" && (behind || j.State == JournalWaiting && sum.Behind == 0) {
+		behind := j.Lag > JournalLagMax || j.Error != ""
+		if j.Error != "" && behind {
 			sum.Cause = j.Error
 		}
 		sum.Behind += one(behind)
 	}
-	if sum.Unknown = len(all) - sum.Complete - sum.Starting - sum.Waiting - sum.Unconfirmed; sum.Unknown == len(all) {
+	if sum.Unknown = len(all) - sum.Complete - sum.Starting - sum.Unconfirmed; sum.Unknown == len(all) {
 		return nil
 	}
 	return &sum
 }
 
 func (j *Journals) String() string {
-	all := j.Complete + j.Starting + j.Waiting + j.Unconfirmed + j.Unknown
+	all := j.Complete + j.Starting + j.Unconfirmed + j.Unknown
 	if j.Complete == all {
 		return fmt.Sprintf("all metadata is on the data disks, lag %.1f s", j.Lag.Seconds())
 	}
@@ -112,9 +109,6 @@ func (j *Journals) String() string {
 	}
 	if j.Unknown > 0 {
 		s += fmt.Sprintf("; %d not reported", j.Unknown)
-	}
-	if j.Waiting > 0 {
-		s += fmt.Sprintf("; %d not begun: %s", j.Waiting, j.Cause)
 	}
 	return s
 }

@@ -23,7 +23,7 @@ func raised(st Status, code string) (all []Code) {
 }
 
 func TestTheJournalsOfAllShards(t *testing.T) {
-	done, waiting := Journal{State: JournalComplete}, Journal{State: JournalWaiting, Error: "b1 runs an older release"}
+	done := Journal{State: JournalComplete}
 	for name, c := range map[string]struct {
 		shards       []Journal
 		want         Journals
@@ -34,9 +34,9 @@ func TestTheJournalsOfAllShards(t *testing.T) {
 			"all metadata is on the data disks, lag 5.0 s", "",
 		},
 		"every state": {
-			[]Journal{done, {State: JournalStarting}, {State: JournalUnconfirmed}, {}, waiting},
-			Journals{Complete: 1, Starting: 1, Unconfirmed: 1, Unknown: 1, Waiting: 1, Cause: waiting.Error},
-			"1 of 5 metadata shards on the data disks, lag 0.0 s; 1 writing a checkpoint; 1 not confirmed by the disks; 1 not reported; 1 not begun: b1 runs an older release", "",
+			[]Journal{done, {State: JournalStarting}, {State: JournalUnconfirmed}, {}},
+			Journals{Complete: 1, Starting: 1, Unconfirmed: 1, Unknown: 1},
+			"1 of 4 metadata shards on the data disks, lag 0.0 s; 1 writing a checkpoint; 1 not confirmed by the disks; 1 not reported", "",
 		},
 		"behind": {
 			[]Journal{{State: JournalUnconfirmed, Lag: 6100 * time.Millisecond}}, Journals{Unconfirmed: 1, Behind: 1, Lag: 6100 * time.Millisecond},
@@ -56,9 +56,6 @@ func TestTheJournalsOfAllShards(t *testing.T) {
 		if st.Journal == nil || *st.Journal != c.want || st.Journal.String() != c.line || behind != c.behind {
 			t.Errorf("%s: %#v\n%v\n%s", name, st.Journal, st.Journal, behind)
 		}
-	}
-	if sum := journals([]Journal{{State: JournalStarting, Error: "full"}, waiting}); sum.Cause != "full" {
-		t.Errorf("a shard that waits hides why another is behind: %#v", sum)
 	}
 	if sum := journals(make([]Journal, 2)); sum != nil {
 		t.Errorf("no shard reports a journal: %#v", sum)

@@ -20,7 +20,7 @@ func (walked *WalkedMap) status(f Facts, linesMax int) Status {
 		UnreadableStripes: f.Unreadable, UnreadableObjects: f.UnreadableObjects, CheckPending: f.Check.Pending, CheckError: f.Check.Error,
 		Placement: Placement{Members: len(f.Members), Leader: f.Leader}, Versions: versions(f.Services),
 	}
-	st.FeatureLevel, st.KeepsReplaced = m.FeatureLevel(), f.Check.KeepsReplaced
+	st.FeatureLevel, st.KeepsReplaced = m.Level, f.Check.KeepsReplaced
 	st.HostsComparing = slices.Clone(f.Comparing)
 	st.Unauthenticated = unauthenticated(f.Services)
 	st.Gateways, st.LastBackup = gateways(f.Services), f.Backups.Last

@@ -6,13 +6,6 @@ import (
 	"ashlar/placement/topology"
 )
 
-func TestTheClaimOfAnOlderMemberWithoutALeaderIsWithdrawn(t *testing.T) {
-	st := Status{Codes: []Code{{Code: QuorumLost, Summary: "No leader. Reads and writes continue."}}}
-	if got := st.WithoutQuorum().Codes[0].Summary; got != noLeader {
-		t.Error(got)
-	}
-}
-
 func TestStoredBytesLeaveOutTheDisksOfOtherClasses(t *testing.T) {
 	m, f := healthy(t)
 	want := Judge(m, f).Capacity.StoredBytes

@@ -11,7 +11,7 @@ type Moves struct {
 	// Done counts the bytes that the host has brought to their positions since it started, and Left
 	// those that it knows to remain.
 	Done, Left uint64
-	// PiecesDone counts the pieces of Done. Versions 1 to 5 report neither that nor Listed.
+	// PiecesDone counts the pieces of Done.
 	PiecesDone uint64
 	Listed     Listed
 	// Stalled says why the moves make no progress; empty if they do.
@@ -27,7 +27,7 @@ type Moves struct {
 	ComparedAt ashlar.Epoch
 }
 
-// MoveFacts is what the leader has seen of positions that are being filled. All fields but Older and
+// MoveFacts is what the leader has seen of positions that are being filled. All fields but
 // NoDisk are zero if there are none.
 type MoveFacts struct {
 	// Bytes were moved, and Filled positions were completed, since the first position was reassigned
@@ -39,14 +39,12 @@ type MoveFacts struct {
 	// Rate is in bytes per second, over the last minutes. Idle is the time since the last progress.
 	Rate uint64
 	Idle time.Duration
-	// EffortRate is Rate in the unit of Work.Effort. OlderRate is the part of Rate from hosts that count no pieces.
-	EffortRate, OlderRate uint64
+	// EffortRate is Rate in the unit of Work.Effort.
+	EffortRate uint64
 	// Listed is the sum of the hosts that are up.
 	Listed Listed
 	// Stalled lists the hosts that make no progress, each with its reason.
 	Stalled []Stalled
-	// Older names a host or member whose release cannot reassign positions. Nothing moves while there is one.
-	Older string
 	// NoDisk says why some positions find no disk; empty if all do.
 	NoDisk string
 }

@@ -115,12 +115,6 @@ func moveCases() map[string]func(*testing.T) (*topology.Map, Facts) {
 			f.Moves.NoDisk = "no other disk may take them"
 			return m, f
 		},
-		"moves-older": func(t *testing.T) (*topology.Map, Facts) {
-			m, f := begin(t)
-			die(m, &f)
-			f.Moves.Older = "b3"
-			return m, f
-		},
 		"moves-host-rebuild": func(t *testing.T) (*topology.Map, Facts) { return host(t, true) },
 		"moves-host-rebuilt": func(t *testing.T) (*topology.Map, Facts) { return host(t, false) },
 		"moves-host-switched-off": func(t *testing.T) (*topology.Map, Facts) { // after it was drained

@@ -54,7 +54,7 @@ type seats struct {
 	filling, waiting int
 	// gaps counts the positions that lack what a move's target had received when it was lost.
 	gaps int
-	// gapsNamed: the map says which disks those were. A leader of version 5 does not record that.
+	// gapsNamed: the map says which disks those were. Version 5 did not record that.
 	gapsNamed bool
 }
 
@@ -168,10 +168,7 @@ func fullTarget(m *topology.Map, f Facts) string {
 
 // stalled says why the positions are not being filled, and the remedy.
 func stalled(m *topology.Map, f Facts, p *Progress) (why, remedy string) {
-	switch {
-	case f.Moves.Older != "":
-		return f.Moves.Older + " runs an older release", "upgrade " + f.Moves.Older
-	case m.Settings.MovesPaused && len(p.Rebuilding) == 0:
+	if m.Settings.MovesPaused && len(p.Rebuilding) == 0 {
 		return movesPaused, "ashlar moves resume"
 	}
 	long := f.Moves.Idle >= stalledAfter
@@ -222,8 +219,6 @@ func (r *raiser) unlessBlocked(advice string) string {
 			}
 		}
 		return addDisks
-	case r.seats.waiting > 0 && r.f.Moves.Older != "":
-		return "upgrade " + r.f.Moves.Older
 	case p != nil && p.Stalled != "":
 		return p.remedy
 	case p != nil && p.FullTarget != "":
@@ -239,15 +234,11 @@ func (r *raiser) moves() {
 		r.add(GroupsNoDisk, "", addDisks,
 			"Pieces of %s must move, but no disk is eligible: %s.", plural(r.seats.waiting, "group"), f.NoDisk)
 	}
-	switch {
-	case p != nil && p.Stalled != "":
+	if p != nil && p.Stalled != "" {
 		r.add(MovesStalled, "", p.remedy, "Data movement has stalled: %s.", p.Stalled)
 		if m := r.m; m.Settings.MovesPaused && len(p.Rebuilding) == 0 {
 			r.note()
 		}
-	case p == nil && r.seats.waiting > 0 && f.Older != "":
-		r.add(MovesStalled, "", "upgrade "+f.Older, "%s should get other disks; nothing moves while %s runs an older release.",
-			plural(r.seats.waiting, "group"), f.Older)
 	}
 }
 

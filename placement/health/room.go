@@ -48,7 +48,7 @@ type Room struct {
 	DegradedBytes uint64 `json:"degraded_bytes,omitempty"`
 	// ReclaimableBytes fit on top when compaction has given back what was deleted.
 	ReclaimableBytes uint64 `json:"reclaimable_bytes"`
-	// RawBytes is what IntactBytes take on the disks, at RawPerByte each. Versions 1 to 6 report neither.
+	// RawBytes is what IntactBytes take on the disks, at RawPerByte each. Version 6 reports neither.
 	RawBytes   uint64  `json:"raw_bytes"`
 	RawPerByte float64 `json:"raw_per_byte"`
 	// UsedPercent is the share of what fits that is taken, and will be after compaction.
@@ -187,8 +187,8 @@ func (r *rooms) userBytes(perPiece float64) uint64 {
 }
 
 // room adds up what the hosts say; nil if none says it, one was not heard yet, or no
-// group has enough disks of its own to write to. Of the
-// disks of an older host only the bytes in use are known.
+// group has enough disks of its own to write to. Of a
+// disk that is not open yet only the bytes in use are known.
 func (r *rooms) room(usable uint64) *Room {
 	room := &Room{}
 	now, later := make([]float64, len(r.m.Disks)), make([]float64, len(r.m.Disks))

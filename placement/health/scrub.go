@@ -194,13 +194,9 @@ func (r *raiser) unrepaired() {
 
 const resumeScrub = "ashlar scrub resume"
 
-// scrubPaused reports whether a disk has a pause that its host obeys.
+// scrubPaused reports whether a disk has a host and a pause.
 func scrubPaused(m *topology.Map, i int, now time.Time) bool {
-	if now.IsZero() || !m.Disks[i].ScrubPausedUntil.After(now) {
-		return false
-	}
-	h := m.Host(m.Disks[i].Host)
-	return h != nil && h.Level >= topology.Level6
+	return !now.IsZero() && m.Disks[i].ScrubPausedUntil.After(now) && m.Host(m.Disks[i].Host) != nil
 }
 
 // pausedScrubs raises one notice for all pauses.

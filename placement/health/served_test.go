@@ -12,7 +12,6 @@ import (
 func TestGatewaysLowerTheStatus(t *testing.T) {
 	const lacks = "its keyring lacks sse-s3 new"
 	mismatch := GatewayReport{Keyring: "k", Problem: lacks, KeyringMismatch: lacks}
-	version3 := Service{Role: "gateway", Name: "g3", MapFormat: topology.FormatClasses}
 	for name, c := range map[string]struct {
 		change func(m *topology.Map, f *Facts)
 		want   Verdict
@@ -44,18 +43,14 @@ func TestGatewaysLowerTheStatus(t *testing.T) {
 			Unavailable, "rejected: no gateway has"},
 		"another keyring beside lost objects": {func(_ *topology.Map, f *Facts) { f.Services[0].Gateway, f.Unreadable = mismatch, 1 },
 			Unavailable, "Next:  run ashlar keyring recover"},
-		"another keyring in version 4": {func(_ *topology.Map, f *Facts) { f.Services[0].Gateway.Problem = lacks },
+		"a problem with a file": {func(_ *topology.Map, f *Facts) { f.Services[0].Gateway.Problem = lacks },
 			Degraded, "SECRET_FILE_PROBLEM"},
-		"version 3 without newer formats": {func(_ *topology.Map, f *Facts) { f.Services = append(f.Services, version3) },
-			Healthy, ""},
-		"version 3 runs": {func(m *topology.Map, f *Facts) {
-			m.Stored, f.Services = topology.StoresAccounts, append(f.Services, version3)
+		"version 5 is rejected": {func(_ *topology.Map, f *Facts) { f.Rejected = []Service{{Role: "gateway", Name: "g3", Level: 5}} },
+			Degraded, "Gateway g3 runs a release before version 6, and is rejected"},
+		"version 6 is rejected": {func(m *topology.Map, f *Facts) {
+			m.Stored, f.Rejected = topology.StoresAccounts|topology.StoresRateLimits, []Service{{Role: "gateway", Name: "g3", Level: 6}}
 		},
-			Degraded, "Gateway g3 runs version 3 and fails requests: the cluster map needs version 4 or later. The metadata has accounts."},
-		"version 3 is rejected": {func(m *topology.Map, f *Facts) {
-			m.Stored, f.Rejected = topology.StoresRangeSplits, []Service{version3}
-		},
-			Degraded, "Gateway g3 runs version 3 and is rejected"},
+			Degraded, "Gateway g3 runs version 6 and is rejected: the metadata has rate limits."},
 	} {
 		m, f := cluster(t, 3, 2, 4, ashlar.Code{K: 4, M: 2}), facts("p2")
 		for _, name := range []string{"g1", "g2"} {

@@ -13,9 +13,9 @@ import (
 // Service is what a service of the cluster reports about itself.
 type Service struct {
 	// Role is that of its certificate, if it had one: placement, storage or gateway. It is
-	// empty for one of an older release that does not say, whose Name is its address.
+	// empty for a rejected service of version 1, whose Name is its address.
 	Role, Name string
-	// Version of the build; empty from an older release.
+	// Version of the build.
 	Version string
 	// Certificate is the validity of the service's certificate, and Authority that of the CA which
 	// signed it. Both are zero without TLS.
@@ -23,32 +23,16 @@ type Service struct {
 	// TLSOptional is set by tls-mode = "prefer".
 	TLSOptional bool
 	Gateway     GatewayReport
-	// MapFormat is the newest format of the map that it knows; 0 from versions 1 and 2.
-	MapFormat int
-	// Level is 0 from versions 1 to 3. Use FeatureLevel.
+	// Level is its release. Versions 1 to 3 report none.
 	Level topology.Level
 	// Machine is the physical machine that a host runs on; empty if that is not configured.
 	Machine string
 	// Kernel is the boot id of a host's kernel, and StateDrives are those of its state directory. They are empty
-	// from versions 1 to 6, and with assume-separate-hardware.
+	// from version 6, and with assume-separate-hardware.
 	Kernel      string
 	StateDrives topology.Drives
 	// WaitsForSpace is set while it cannot continue, because the volume of its state directory is full.
 	WaitsForSpace bool
-}
-
-// FeatureLevel returns the level that the service reports, or that of the older release which
-// describes itself in this way.
-func (s Service) FeatureLevel() topology.Level {
-	switch {
-	case s.Level != 0:
-		return s.Level
-	case s.MapFormat >= topology.FormatClasses:
-		return topology.Level3
-	case s.Version != "":
-		return topology.Level2
-	}
-	return topology.Level1
 }
 
 // Term is the time in which a certificate is valid.
@@ -56,7 +40,6 @@ type Term struct{ From, Until time.Time }
 
 // Version says which services run a build.
 type Version struct {
-	// Version is empty for those of an older release that does not say.
 	Version string `json:"version"`
 	// FeatureLevel tells builds apart that have the same Version.
 	FeatureLevel topology.Level `json:"feature_level"`
@@ -91,9 +74,9 @@ func (v Version) count() (n int) {
 // versions lists the builds that run, the most common first.
 func versions(all []Service) (list []Version) {
 	for _, s := range all {
-		i := slices.IndexFunc(list, func(v Version) bool { return v.Version == s.Version && v.FeatureLevel == s.FeatureLevel() })
+		i := slices.IndexFunc(list, func(v Version) bool { return v.Version == s.Version && v.FeatureLevel == s.Level })
 		if i < 0 {
-			i, list = len(list), append(list, Version{Version: s.Version, FeatureLevel: s.FeatureLevel(), Services: map[string][]string{}})
+			i, list = len(list), append(list, Version{Version: s.Version, FeatureLevel: s.Level, Services: map[string][]string{}})
 		}
 		role := cmp.Or(s.Role, unknown)
 		list[i].Services[role] = append(list[i].Services[role], s.Name)

@@ -18,7 +18,7 @@ func served(m *topology.Map, version string) Facts {
 	f := facts("p2")
 	f.Now = noon
 	add := func(role, name string) {
-		f.Services = append(f.Services, Service{Role: role, Name: name, Version: version,
+		f.Services = append(f.Services, Service{Role: role, Name: name, Version: version, Level: topology.CurrentLevel(),
 			Certificate: Term{noon.Add(-30 * testDay), noon.Add(60 * testDay)}, Authority: Term{noon.Add(-30 * testDay), noon.Add(30 * 365 * testDay)}})
 	}
 	for _, h := range m.Hosts {
@@ -44,7 +44,6 @@ func serviceCases() map[string]func(*testing.T) (*topology.Map, Facts) {
 			for _, i := range []int{4, 5, 11} {
 				f.Services[i].Version = "2.0+ba9876543210"
 			}
-			f.Services = append(f.Services, Service{Name: "10.0.2.3"}) // a gateway of version 1
 			return m, f
 		},
 		"versions-mixed-many": func(t *testing.T) (*topology.Map, Facts) { // a host was forgotten
@@ -56,26 +55,23 @@ func serviceCases() map[string]func(*testing.T) (*topology.Map, Facts) {
 		"versions-mixed-levels": func(t *testing.T) (*topology.Map, Facts) { // builds without a version
 			m := cluster(t, 1, 3, 4, testCode)
 			f := served(m, "development")
-			f.Services[0].Level = topology.Level4
+			f.Services[0].Level = topology.Level6
 			return m, f
 		},
-		"too-old": func(t *testing.T) (*topology.Map, Facts) { // a server was rolled back after a split
+		"too-old": func(t *testing.T) (*topology.Map, Facts) { // a server was rolled back after the upgrade
 			m := cluster(t, 3, 1, 4, testCode)
 			f := served(m, "2.1")
-			m.PartitionsMoved, m.Hosts[0].State, m.Hosts[0].Since = true, topology.HostDown, noon
-			f.Members[0].Level = topology.Level2
-			host, gateway := Service{Role: "storage", Name: m.Hosts[0].Name, Version: "2.0"}, Service{Role: "gateway", Name: "g2", Version: "2.0"}
-			f.Rejected = []Service{host, gateway, host, {Role: "gateway", Name: "g1", Version: "2.0"}}
-			f.Services = f.Services[1 : len(f.Services)-1]
-			for i := range f.Services { // g1 has been upgraded again
-				f.Services[i].Level = topology.Level4
-			}
+			m.Stored, m.Hosts[0].State, m.Hosts[0].Since = topology.StoresHiddenNames, topology.HostDown, noon
+			f.Members[0].Level = topology.Level6
+			host, gateway := Service{Role: "storage", Name: m.Hosts[0].Name, Version: "2.0", Level: topology.Level6}, Service{Role: "gateway", Name: "g2", Version: "2.0", Level: topology.Level6}
+			f.Rejected = []Service{host, gateway, host, {Role: "gateway", Name: "g1", Version: "2.0", Level: topology.Level6}}
+			f.Services = f.Services[1 : len(f.Services)-1] // g1 has been upgraded again
 			return m, f
 		},
 		"too-old-member": func(t *testing.T) (*topology.Map, Facts) {
 			m := cluster(t, 3, 1, 4, testCode)
 			f := served(m, "2.1")
-			m.PartitionsMoved, f.Members[0].Level, f.Members[1].Level = true, topology.Level2, topology.Level3
+			f.Members[0].Level, f.Members[1].Level = 5, topology.Level6
 			return m, f
 		},
 		"versions-mixed-builds": func(t *testing.T) (*topology.Map, Facts) {

@@ -2,7 +2,7 @@ package health
 
 import "cmp"
 
-// SiteReport is what a gateway knows of its cluster's pair of sites. Version 5 reports only Behind and Conflicts.
+// SiteReport is what a gateway knows of its cluster's pair of sites.
 type SiteReport struct {
 	// Behind says up to when the standby is complete, and why, if that was too long ago.
 	Behind string

@@ -9,17 +9,14 @@ import (
 )
 
 // tooOld reports whether a member runs, but could not lead if it were elected.
-func (m Member) tooOld(of *topology.Map) bool { return m.Level != 0 && m.Level < of.MemberLevelMin() }
+func (m Member) tooOld(of *topology.Map) bool { return m.Level != 0 && m.Level < of.Stored.LevelMin() }
 
-// levelMin returns the level that the service needs in this cluster. One of version 1 may be a gateway.
-func (s Service) levelMin(m *topology.Map) topology.Level {
-	switch s.Role {
-	case "placement":
-		return m.MemberLevelMin()
-	case "storage":
-		return m.HostLevelMin()
+// LevelMin returns the level that the service needs in a cluster with these formats.
+func (s Service) LevelMin(stored topology.StoredFormats) topology.Level {
+	if s.Role == "storage" {
+		return stored.HostLevelMin()
 	}
-	return m.GatewayLevelMin()
+	return stored.LevelMin()
 }
 
 // tooOld raises the services whose release cannot use the cluster map or the metadata.
@@ -31,30 +28,22 @@ func (r *raiser) tooOld() {
 	}
 	for _, s := range r.f.Rejected {
 		same := func(o Service) bool { return o.Role == s.Role && o.Name == s.Name }
-		upgraded := func(o Service) bool { return same(o) && o.FeatureLevel() > s.FeatureLevel() }
-		if s.FeatureLevel() < s.levelMin(r.m) && !slices.ContainsFunc(r.old, same) && !slices.ContainsFunc(r.f.Services, upgraded) {
-			r.old = append(r.old, s)
-		}
-	}
-	for _, s := range gatewaysOf(r.f.Services) { // a member of version 4 admits them
-		named := slices.ContainsFunc(r.old, func(o Service) bool { return o.Role == s.Role && o.Name == s.Name })
-		if s.FeatureLevel() < r.m.Stored.GatewayLevelMin() && !named {
+		upgraded := func(o Service) bool { return same(o) && o.Level > s.Level }
+		if s.Level < s.LevelMin(r.m.Stored) && !slices.ContainsFunc(r.old, same) && !slices.ContainsFunc(r.f.Services, upgraded) {
 			r.old = append(r.old, s)
 		}
 	}
 	slices.SortFunc(r.old, func(a, b Service) int { return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.Name, b.Name)) })
 	for _, s := range r.old[:min(len(r.old), r.linesMax)] {
-		effect, stored := "is rejected", ""
+		who, effect := strings.ToUpper(s.noun()[:1])+s.noun()[1:]+" "+s.Name, "is rejected"
 		if s.Role == "placement" {
 			effect = "cannot lead the quorum"
-		} else if slices.Contains(r.f.Services, s) {
-			effect = "fails requests"
 		}
-		if s.Role != "storage" && s.FeatureLevel() < r.m.Stored.GatewayLevelMin() {
-			stored = " The metadata has " + r.m.Stored.String() + "."
+		if s.Level < topology.LevelMin {
+			r.add(ServiceTooOld, s.Name, upgradeAdvice(s), "%s runs a release before version %d, and %s.", who, topology.LevelMin, effect)
+		} else {
+			r.add(ServiceTooOld, s.Name, upgradeAdvice(s), "%s runs version %d and %s: the metadata has %v.", who, s.Level, effect, r.m.Stored.OfThisRelease())
 		}
-		r.add(ServiceTooOld, s.Name, upgradeAdvice(s), "%s runs version %d and %s: the cluster map needs version %d or later.%s",
-			strings.ToUpper(s.noun()[:1])+s.noun()[1:]+" "+s.Name, s.FeatureLevel(), effect, s.levelMin(r.m), stored)
 	}
 	if more := len(r.old) - r.linesMax; more > 0 {
 		r.add(ServiceTooOld, "", "install the newer release on all servers, and restart their services", "… and %s more.", plural(more, "service"))
@@ -69,6 +58,9 @@ func (s Service) noun() string {
 }
 
 func upgradeAdvice(s Service) string {
+	if s.Level < topology.LevelMin {
+		return topology.UpgradeAdvice
+	}
 	unit := map[string]string{"storage": "ashlar-daemon", "placement": "ashlar-placement", "gateway": "ashlar-gateway"}[s.Role]
 	return "install the newer release on " + s.Name + ", and restart " + cmp.Or(unit, "its services")
 }

@@ -2,7 +2,6 @@ package health
 
 import (
 	"slices"
-	"strings"
 
 	"ashlar/placement/topology"
 )
@@ -25,11 +24,6 @@ func WithoutMap(cluster string, members int) Status {
 // leader. Any host may have failed since that map, so it promises nothing.
 func (st Status) WithoutQuorum() Status {
 	st, _ = st.WithoutRemovalAdvice()
-	for i, c := range st.Codes {
-		if c.Code == QuorumLost && strings.Contains(c.Summary, "Reads and writes continue") { // as versions 1 to 4 claim
-			st.Codes[i].Summary = noLeader
-		}
-	}
 	if st.Formed {
 		st.Verdict = Unknown
 		st.promiseNothing()

@@ -23,7 +23,7 @@ type Cost struct {
 	// BudgetBytes is the budget per second of the host that finishes last, and Seconds the time that it needs.
 	BudgetBytes uint64  `json:"budget_bytes"`
 	Seconds     float64 `json:"seconds"`
-	// Limit is what takes that long: a "disk", or a host's "network" or "budget". Versions 1 to 5 name none.
+	// Limit is what takes that long: a "disk", or a host's "network" or "budget".
 	Limit string `json:"limit,omitempty"`
 }
 

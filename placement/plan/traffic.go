@@ -56,12 +56,7 @@ type Rates struct {
 
 // IdleRates returns the assumed rates of a cluster without clients.
 func IdleRates(m *topology.Map) Rates {
-	return Rates{Disk: health.HardDiskRate, SSD: ssdRate, Network: networkRate, Budget: func(id ashlar.HostID) uint64 {
-		if h := m.Host(id); h != nil && h.Level != 0 && h.Level < topology.Level6 { // it has a budget by default
-			return m.MoveBudget(id)
-		}
-		return m.Settings.MoveBytes
-	}}
+	return Rates{Disk: health.HardDiskRate, SSD: ssdRate, Network: networkRate, Budget: func(ashlar.HostID) uint64 { return m.Settings.MoveBytes }}
 }
 
 // Limit names the bottleneck.

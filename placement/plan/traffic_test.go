@@ -18,7 +18,6 @@ func TestTimeOfAReplacement(t *testing.T) {
 		pieceBytes, budget uint64
 		drained            bool
 		counted            []health.Stored
-		level              topology.Level
 		medium             topology.Medium
 		limit              string
 		rate               float64
@@ -32,11 +31,10 @@ func TestTimeOfAReplacement(t *testing.T) {
 		"a budget, few large objects with most bytes": {pieceBytes: small, budget: 10e6, limit: "budget", rate: 2e6, counted: []health.Stored{
 			{Code: ashlar.Code{K: 4, M: 2}, Bytes: 95e9}, {Code: ashlar.Code{K: 1, M: 2}, Bytes: 5e9}, {Table: 1, Code: ashlar.Code{K: 1, M: 2}, Bytes: 1e12},
 		}},
-		"version 5": {pieceBytes: large, level: topology.Level5, limit: "budget", rate: 40e6},
 	} {
 		m := &topology.Map{
 			Settings: topology.Settings{Large: ashlar.Code{K: 4, M: 2}, Small: ashlar.Code{K: 1, M: 2}, SmallMax: ashlar.MiB, MoveBytes: c.budget},
-			Hosts:    []topology.Host{{ID: 1, Level: c.level}},
+			Hosts:    []topology.Host{{ID: 1}},
 			Groups:   []topology.Group{{Disks: []topology.DiskNum{0, 1, 2, 3, 4, 5}}},
 		}
 		f := health.Facts{Disks: map[topology.DiskNum]health.DiskFacts{}, Stored: c.counted}

@@ -51,8 +51,6 @@ func (s *Machine) cannotAddShards() string {
 		case h.State == topology.HostOut:
 		case h.State != topology.HostUp || mem == nil:
 			return fmt.Sprintf("host %s is offline: wait until it is back or marked out", h.Name)
-		case h.Level < topology.Level3:
-			return fmt.Sprintf("host %s runs an older release: upgrade it first", h.Name)
 		}
 	}
 	if !slices.ContainsFunc(s.Map().Hosts, func(h topology.Host) bool { return h.State == topology.HostUp }) {

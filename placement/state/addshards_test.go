@@ -19,7 +19,7 @@ func newGrowingRig(t *testing.T, hosts int) *shardRig {
 		r.hosts[i].Zone = string(rune('a' + i%3))
 	}
 	for i := range r.hosts {
-		r.hosts[i].Check, r.hosts[i].Service.Level = &health.Check{}, topology.Level3
+		r.hosts[i].Check, r.hosts[i].Service.Level = &health.Check{}, topology.Level6
 	}
 	r.run(time.Second)
 	return r
@@ -63,7 +63,6 @@ func TestAddShards(t *testing.T) {
 
 func TestNoShardIsAddedInDoubt(t *testing.T) {
 	for name, doubt := range map[string]func(*shardRig){
-		"older host":      func(r *shardRig) { r.hosts[1].Service.Level = topology.Level2 },
 		"offline host":    func(r *shardRig) { r.hosts = r.hosts[:3] },
 		"forgotten shard": func(r *shardRig) { r.hosts[3].ShardsHeld = 2 },
 	} {

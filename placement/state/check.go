@@ -28,7 +28,7 @@ import (
 // Until both have ended, and while a check finds unreadable stripes, the map has CheckDue. The hosts
 // then free replaced data only if all versions of its key are readable (health.KeepsReplaced).
 //
-// While a host of an older release is up, nothing waits for a check: it may lead shard 0.
+// A daemon that cannot decode rows, as in tests, takes no part. Nothing waits for a check while one is up.
 
 // awaitedMax bounds the positions that one request names.
 const awaitedMax = 4096
@@ -68,7 +68,7 @@ type check struct {
 	bound   *health.Survival
 	awaited []health.Filled
 	held    time.Time // since when awaited positions wait for the rest of a rebuild
-	older   bool      // a host that is up runs a release without the check
+	unable  bool      // a host that is up takes no part in checks
 	// looked is the map in which unreadable placement groups were last looked for.
 	looked *topology.Map
 	// began names the last check whose codes were noted. counted is when that was, or a class changed.
@@ -151,7 +151,7 @@ func (s *Machine) tendCheck() {
 		c.secondAt, c.second = time.Time{}, s.nextEpoch()
 	}
 	if slices.ContainsFunc(s.Map().Hosts, func(h topology.Host) bool { return h.State == topology.HostUp }) {
-		c.older = slices.ContainsFunc(s.Map().Hosts, func(h topology.Host) bool {
+		c.unable = slices.ContainsFunc(s.Map().Hosts, func(h topology.Host) bool {
 			return h.State == topology.HostUp && s.heard[h.ID] != nil && !s.heard[h.ID].checks
 		})
 	}
@@ -201,7 +201,7 @@ func unreadable(m *topology.Map, g *topology.Group, codes []ashlar.Code, counts 
 func (s *Machine) hearCheck(mem *heard, hb Heartbeat) *health.CheckRequest {
 	c := &s.check
 	mem.checks, mem.stripes = hb.Check != nil, hb.UnreadableIDs
-	c.older = c.older || !mem.checks
+	c.unable = c.unable || !mem.checks
 	if hb.Unreadable > 0 {
 		s.needCheck() // only a check counts them exactly
 	}
@@ -278,7 +278,7 @@ func (s *Machine) holdCheck() bool {
 // had one. If not, it asks for one.
 func (s *Machine) confirmed(key health.Filled, f *topology.Fill) bool {
 	c, m := &s.check, s.Map()
-	if c.older || m.Live(f.From) && m.Disks[f.From].Doubt == 0 || c.filled[key] && c.last.GroupBits == m.Settings.GroupBits {
+	if c.unable || m.Live(f.From) && m.Disks[f.From].Doubt == 0 || c.filled[key] && c.last.GroupBits == m.Settings.GroupBits {
 		return true
 	}
 	c.awaited = append(c.awaited, key)
@@ -324,7 +324,7 @@ func (s *Machine) repairFacts(f *health.Facts) {
 		f.Check.Counted = c.last.Began
 		f.Stored = c.last.Stored
 	}
-	if !c.older && s.Map().Formed() {
+	if !c.unable && s.Map().Formed() {
 		f.Check.Pending, f.Check.Awaited = c.pending() || !c.acksEnd.IsZero(), len(c.awaited)
 		f.Check.KeepsReplaced = health.KeepsReplaced(s.Map())
 		f.Check.LostShard = s.lostShardIsListed() || s.Map().PartitionClosed

@@ -63,7 +63,7 @@ func (s *Machine) watchCheck() {
 			c.watch.shardOffline = s.ticked
 		}
 	}
-	needed := m.Formed() && !c.older && (c.pending() || c.watch.expected)
+	needed := m.Formed() && !c.unable && (c.pending() || c.watch.expected)
 	if !needed || c.watch.advanced.IsZero() {
 		c.watch.advanced = s.ticked
 	}

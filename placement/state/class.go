@@ -114,9 +114,6 @@ func (s *Machine) SetClass(c ClassChange, fits func(*topology.Map) error) error 
 	case encodedBytes(want) > max(encodedBytesMax, encodedBytes(was)):
 		return rejectClass(ashlar.Invalid, "a stripe would need %s of memory with its parity, at most 160MiB: set a smaller --stripe-size or --small-max", health.Size(encodedBytes(want)))
 	}
-	if err := s.olderHost(); err != nil {
-		return err
-	}
 	next := m.Clone()
 	for _, t := range tablesOf(next, want) {
 		if err := s.setTable(next, t.number, t.Table, c.AcceptLess); err != nil {
@@ -373,32 +370,11 @@ func (s *Machine) fitWidth(m *topology.Map, t int) error {
 	return nil
 }
 
-// olderHost is Denied unless every host that may return is known to read FormatClasses. Once the
-// map has that format, older hosts are rejected when they come.
-func (s *Machine) olderHost() error {
-	if s.Map().Format() >= topology.FormatClasses {
-		return nil
-	}
-	for _, h := range s.Map().Hosts {
-		switch mem := s.heard[h.ID]; {
-		case h.State == topology.HostOut:
-		case mem == nil:
-			return rejectClass(ashlar.Denied, "host %s has not reported which release it runs: retry when it is online, or marked out", h.Name)
-		case h.Level < topology.Level3:
-			return rejectClass(ashlar.Denied, "host %s runs an older release, which would misread this: upgrade it first", h.Name)
-		}
-	}
-	return nil
-}
-
 // SetMedium overrules the medium that hosts report for disks. MediumAny ends that. Without
 // acceptLess it is Denied if a class would tolerate fewer failures on the disks of its medium.
 func (s *Machine) SetMedium(disks []topology.DiskNum, medium topology.Medium, acceptLess bool) error {
 	if medium > topology.MediumHDD || slices.ContainsFunc(disks, func(n topology.DiskNum) bool { return int(n) >= len(s.Map().Disks) }) {
 		return ashlar.E("placement: set medium", "", ashlar.Invalid, fmt.Errorf("there is no such disk or medium"))
-	}
-	if err := s.olderHost(); err != nil {
-		return err
 	}
 	next := s.Map().Clone()
 	for _, n := range disks {
@@ -495,7 +471,7 @@ func (s *Machine) tendCodes() {
 		for _, x := range c.last.Stored {
 			// Stripes without an object count only for the positions that they need.
 			needed := x.Stripes > 0 || x.Code.Pieces() > table.Width()
-			if int(x.Table) == t && needed && !slices.Contains(table.Codes(), x.Code) && s.olderHost() == nil {
+			if int(x.Table) == t && needed && !slices.Contains(table.Codes(), x.Code) {
 				table.Former = append(table.Former, topology.Former{Code: x.Code, Since: s.nextEpoch()})
 			}
 		}

@@ -72,8 +72,8 @@ func TestWiderCodeAddsPositionsAndMovesNothing(t *testing.T) {
 			t.Fatalf("group %d was %+v, and is %+v", g, was.Groups[g], group)
 		}
 	}
-	if broken, even := layout.Check(c.m()), layout.Even(c.m()); len(broken) > 0 || even.Fullest > 1.1 || c.m().Format() != topology.FormatClasses {
-		t.Errorf("format %d, %+v, %v", c.m().Format(), even, broken)
+	if broken, even := layout.Check(c.m()), layout.Even(c.m()); len(broken) > 0 || even.Fullest > 1.1 {
+		t.Errorf("%+v, %v", even, broken)
 	}
 }
 
@@ -123,8 +123,8 @@ func TestFormerCodeCountsUntilACheckFindsNoStripe(t *testing.T) {
 	}
 	c.found(health.Stored{Code: code(8, 4), Stripes: 1}, health.Stored{Code: code(1, 4), Others: 9})
 	survives("without such stripes", 4)
-	if c.m().Format() != topology.FormatFirst {
-		t.Errorf("format %d", c.m().Format())
+	if len(c.m().Tables) > 0 {
+		t.Errorf("the map has the tables %+v", c.m().Tables)
 	}
 	c.found(health.Stored{Code: code(4, 2), Stripes: 1})
 	survives("after a slow upload", 2)
@@ -235,26 +235,6 @@ func TestBadClassChangeChangesNothing(t *testing.T) {
 		if err := c.setClass(change); err == nil || !strings.Contains(err.Error(), want) || c.m().Epoch != epoch {
 			t.Errorf("%+v: %v, want %q", change, err, want)
 		}
-	}
-}
-
-func TestOlderHostAndClassesExcludeEachOther(t *testing.T) {
-	c := newMixedCrew(t)
-	change := ClassChange{Name: topology.Standard, Large: code(8, 4)}
-	older := c.beats[2]
-	older.Service.MapFormat = 0
-	c.beats[2], older = older, c.beats[2]
-	c.pass(time.Second)
-	for _, err := range []error{c.setClass(change), c.s.SetMedium([]topology.DiskNum{0}, topology.MediumHDD, false)} {
-		if !ashlar.Is(err, ashlar.Denied) || !strings.Contains(err.Error(), "host c") {
-			t.Errorf("beside an older host: %v", err)
-		}
-	}
-	c.beats[2], older = older, c.beats[2]
-	c.pass(time.Second)
-	c.must(c.setClass(change))
-	if _, err := c.s.Heartbeat(c.now, older); !ashlar.Is(err, ashlar.Denied) {
-		t.Errorf("an older host afterwards: %v", err)
 	}
 }
 

@@ -23,8 +23,8 @@ func (s *Machine) Drain(disks []topology.DiskNum, on bool) error {
 			return ashlar.E("placement: drain", fmt.Sprint("disk ", n), ashlar.NotFound, nil)
 		}
 	}
-	if who := s.olderService(); on && who != "" {
-		return older("placement: drain", who)
+	if who := s.unheardHost(); on && who != "" {
+		return unheard("placement: drain", who)
 	}
 	if !on && s.awaitsRecovery() {
 		return ashlar.E("placement: drain", "", ashlar.Denied, errOutdated)
@@ -110,8 +110,8 @@ func (s *Machine) isAsSeen(seen *topology.Map, g ashlar.GroupID) bool {
 // new disk has become faulty, it is Stale and changes nothing.
 func (s *Machine) Give(seen *topology.Map, changes []layout.Change) error {
 	const op = "placement: apply"
-	if who := s.olderService(); who != "" {
-		return older(op, who)
+	if who := s.unheardHost(); who != "" {
+		return unheard(op, who)
 	}
 	if s.awaitsRecovery() {
 		return ashlar.E(op, "", ashlar.Denied, errOutdated)
@@ -127,9 +127,9 @@ func (s *Machine) Give(seen *topology.Map, changes []layout.Change) error {
 	return nil
 }
 
-// older rejects a command that a host or member of an older release would not follow.
-func older(op, who string) error {
-	return ashlar.E(op, "", ashlar.Unavailable, fmt.Errorf("%s does not support moving data, or has not reported yet: upgrade it, or retry", who))
+// unheard rejects a command while a new leader has not heard a host.
+func unheard(op, who string) error {
+	return ashlar.E(op, "", ashlar.Unavailable, fmt.Errorf("host %s has not reported yet: retry in a few seconds", who))
 }
 
 // RemoveHost takes a host that is permanently gone out of the map and revokes its certificate. Its

@@ -64,25 +64,6 @@ func TestRebuildLeavesFreeSpace(t *testing.T) {
 	}
 }
 
-func TestVersion1HostIsRejectedWhileDataMoves(t *testing.T) {
-	c := newCrew(t)
-	c.drain(1, 1, true)
-	old := c.beats[5]
-	old.Moves = nil
-	if _, err := c.s.Heartbeat(c.now, old); !ashlar.Is(err, ashlar.Denied) {
-		t.Errorf("during a move: %v", err)
-	}
-	c.fill(1)
-	c.pass(time.Second)
-	if _, err := c.s.Heartbeat(c.now, old); err != nil {
-		t.Errorf("after it: %v", err)
-	}
-	c.drain(1, 1, false)
-	if c.m().Format() != topology.FormatFirst {
-		t.Errorf("a map at rest has format %d", c.m().Format())
-	}
-}
-
 // The disks that were predicted are fuller by the time of the order. A new search would avoid them.
 func TestADrainFollowsItsPrediction(t *testing.T) {
 	c := newCrew(t)

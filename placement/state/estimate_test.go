@@ -16,15 +16,11 @@ import (
 type modelRebuild struct {
 	took       time.Duration
 	pieceBytes [2]uint64
-	older      int // hosts of version 5; the others are then four times as fast
 	newLeader  bool
 }
 
 // done returns a host's work after some time. Its disks cost more for each piece than the estimate assumes.
-func (r modelRebuild) done(host int, after time.Duration) (w health.Work) {
-	if r.older > 0 && host >= r.older {
-		after *= 4
-	}
+func (r modelRebuild) done(after time.Duration) (w health.Work) {
 	for _, bytes := range r.pieceBytes {
 		pieces := uint64(min(max(after, 0), r.took/2).Seconds() * 400e6 / float64(bytes+47*ashlar.KiB))
 		w = w.Plus(health.Work{Bytes: pieces * bytes, Pieces: pieces})
@@ -39,7 +35,7 @@ func (r modelRebuild) begin(c *crew) int {
 	for h := range c.beats {
 		for d := range c.beats[h].Disks {
 			has, _ := c.positions(h, d)
-			c.beats[h].Disks[d].Used = r.done(h, r.took).Bytes * uint64(6*has) / uint64(lost)
+			c.beats[h].Disks[d].Used = r.done(r.took).Bytes * uint64(6*has) / uint64(lost)
 		}
 	}
 	c.fail(1, 1, true)
@@ -56,12 +52,10 @@ func (r modelRebuild) check(t *testing.T) {
 	knownFrom := r.took / 10
 	for at := -listing; at < r.took; at += step {
 		for h := range c.beats {
-			done := r.done(h, at)
+			done := r.done(at)
 			moves := &health.Moves{Done: done.Bytes}
-			if h >= r.older {
-				moves.PiecesDone = done.Pieces
-				moves.Listed = health.Listed{Positions: float64(positions) / 6, Left: r.done(h, r.took).Minus(done)}
-			}
+			moves.PiecesDone = done.Pieces
+			moves.Listed = health.Listed{Positions: float64(positions) / 6, Left: r.done(r.took).Minus(done)}
 			c.beats[h].Moves = moves
 		}
 		if r.newLeader && at >= r.took/2 {
@@ -84,13 +78,10 @@ func TestEstimateIsTrueAfterATenth(t *testing.T) {
 	for _, took := range []time.Duration{5 * time.Second, 10 * time.Second, 30 * time.Second} {
 		var all []modelRebuild
 		for _, sizes := range [][2]uint64{{large, large}, {small, small}, {large, small}, {small, large}} {
-			all = append(all, modelRebuild{took, sizes, 0, false}, modelRebuild{took, sizes, 0, true})
-		}
-		for _, older := range []int{1, 3, 6} {
-			all = append(all, modelRebuild{took, [2]uint64{small, small}, older, false})
+			all = append(all, modelRebuild{took, sizes, false}, modelRebuild{took, sizes, true})
 		}
 		for _, r := range all {
-			t.Run(fmt.Sprint(took, r.pieceBytes, r.older, r.newLeader), r.check)
+			t.Run(fmt.Sprint(took, r.pieceBytes, r.newLeader), r.check)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func newServers(t *testing.T, hosts, disks int) *crew {
 	for h := range hosts {
 		name := string(rune('a' + h))
 		c.beats = append(c.beats, Heartbeat{Name: name, Zone: name, Boot: ashlar.BootID{byte(h + 1)}, Full: true, Moves: &health.Moves{}})
-		c.beats[h].Service.MapFormat = topology.FormatClasses
+		c.beats[h].Service.Level = topology.CurrentLevel()
 		for d := range disks {
 			c.plug(h, d, fmt.Sprint(name, d))
 		}

@@ -15,17 +15,16 @@ type gatewaySilence struct {
 	asOf   time.Time
 }
 
-// HearGateways keeps Map.HadGateway and Map.GatewaysOffline. Online says that a gateway follows the map, and
-// mayBeHidden that one could do so unrecognized, which proves neither that there is one nor that there is none.
-func (s *Machine) HearGateways(now time.Time, online, mayBeHidden bool) {
+// HearGateways keeps Map.HadGateway and Map.GatewaysOffline. Online says that a gateway follows the map.
+func (s *Machine) HearGateways(now time.Time, online bool) {
 	elapsed := min(now.Sub(s.gateways.asOf), sleepMax) // a leader that was asleep has not listened
 	s.gateways.asOf = now
 	switch m := s.Map(); {
 	case !m.Formed(): // gateways are not needed yet, as during a restore
 		s.gateways.length = 0
-	case online || mayBeHidden:
+	case online:
 		s.gateways.length = 0
-		set(s, func(m *topology.Map) *bool { return &m.HadGateway }, m.HadGateway || online)
+		set(s, func(m *topology.Map) *bool { return &m.HadGateway }, true)
 		set(s, func(m *topology.Map) *bool { return &m.GatewaysOffline }, false)
 	case m.HadGateway && !m.GatewaysOffline:
 		s.gateways.length += elapsed

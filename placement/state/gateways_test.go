@@ -6,22 +6,22 @@ import (
 )
 
 // passWithGateways lets time pass, and tells the leader of the gateways at every tick.
-func (c *crew) passWithGateways(d time.Duration, online, mayBeHidden bool) {
+func (c *crew) passWithGateways(d time.Duration, online bool) {
 	c.t.Helper()
 	for range d / crewTick {
-		c.s.HearGateways(c.now, online, mayBeHidden)
+		c.s.HearGateways(c.now, online)
 		c.pass(crewTick)
 	}
 }
 
 func TestGatewaysAreMissedAfterAMinute(t *testing.T) {
 	c := newCrew(t)
-	offline := func(d time.Duration) { c.passWithGateways(d, false, false) }
+	offline := func(d time.Duration) { c.passWithGateways(d, false) }
 	offline(5 * time.Minute)
 	c.says("-NO_GATEWAY") // there never was one
 
 	for range 3 { // restarts do not add up
-		c.passWithGateways(time.Second, true, false)
+		c.passWithGateways(time.Second, true)
 		offline(55 * time.Second)
 		c.says("-NO_GATEWAY")
 	}
@@ -34,7 +34,7 @@ func TestGatewaysAreMissedAfterAMinute(t *testing.T) {
 	c.s = New(c.cfg, c.s.Current(), c.now)
 	offline(time.Second)
 	c.says("NO_GATEWAY")
-	c.passWithGateways(time.Second, true, false)
+	c.passWithGateways(time.Second, true)
 	c.says("-NO_GATEWAY")
 
 	c.now = c.now.Add(time.Hour) // the leader was suspended
@@ -42,27 +42,15 @@ func TestGatewaysAreMissedAfterAMinute(t *testing.T) {
 	c.says("-NO_GATEWAY")
 }
 
-func TestServicesOfVersion1ProveNothingAboutGateways(t *testing.T) {
-	c := newCrew(t)
-	c.passWithGateways(time.Second, false, true)
-	c.passWithGateways(2*time.Minute, false, false)
-	c.says("-NO_GATEWAY")
-	c.passWithGateways(time.Second, true, false)
-	c.passWithGateways(2*time.Minute, false, true)
-	c.says("-NO_GATEWAY")
-	c.passWithGateways(2*time.Minute, false, false)
-	c.says("NO_GATEWAY")
-}
-
 func TestGatewaysAreNotMissedDuringARestore(t *testing.T) {
 	c := newCrew(t)
-	c.passWithGateways(time.Second, true, false)
+	c.passWithGateways(time.Second, true)
 	c.s.edit().Restore.Importing = true
-	c.passWithGateways(2*time.Minute, false, false)
+	c.passWithGateways(2*time.Minute, false)
 	c.s.edit().Restore.Importing = false
-	c.passWithGateways(55*time.Second, false, false)
+	c.passWithGateways(55*time.Second, false)
 	c.says("-NO_GATEWAY")
-	c.passWithGateways(10*time.Second, false, false)
+	c.passWithGateways(10*time.Second, false)
 	c.says("NO_GATEWAY")
 }
 

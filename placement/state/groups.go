@@ -54,7 +54,7 @@ func (s *Machine) growGroups() {
 		}
 		want = max(want, s.groupsFor(disks, len(m.Groups[t*m.TableLen()].Disks)))
 	}
-	if want > m.TableLen() && 2*len(m.Groups) <= s.cfg.GroupsMax && s.olderService() == "" && !m.Filling() {
+	if want > m.TableLen() && 2*len(m.Groups) <= s.cfg.GroupsMax && s.unheardHost() == "" && !m.Filling() {
 		s.edit().Double(s.nextEpoch())
 	}
 }

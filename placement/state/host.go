@@ -45,18 +45,17 @@ func (s *Machine) Heartbeat(now time.Time, hb Heartbeat) (Answer, error) {
 	set(s, func(m *topology.Map) *string { return &m.Hosts[i].RPC }, hb.RPC)
 	set(s, func(m *topology.Map) *string { return &m.Hosts[i].Machine }, hb.Service.Machine)
 	set(s, func(m *topology.Map) *string { return &m.Hosts[i].Kernel }, hb.Service.Kernel)
-	s.noteCertificate(i, hb)
+	s.noteCertificate(now, i, hb)
 	if h.Boot != hb.Boot {
 		s.stirred = s.nextEpoch()
 		s.remember(h.ID)
 		if h.State == topology.HostUp {
 			s.forgetQueue(h.ID)
 		}
-		s.rememberShards(h.ID)
 		s.RecordCommitted()
 	}
 	set(s, func(m *topology.Map) *ashlar.BootID { return &m.Hosts[i].Boot }, hb.Boot)
-	if level := hb.Service.FeatureLevel(); level != h.Level || h.State == topology.HostOut {
+	if level := hb.Service.Level; level != h.Level || h.State == topology.HostOut {
 		s.edit().Hosts[i].Level = level
 		s.tendLevel(now)
 	}
@@ -109,13 +108,6 @@ func (s *Machine) judge(hb Heartbeat) error {
 		return refuse(hb.Name, ashlar.Unavailable, "the quorum is empty, and this host belongs to cluster %v: run `ashlar recover quorum`", hb.Cluster)
 	case hb.Cluster != (ashlar.ClusterID{}) && hb.Cluster != s.Map().Cluster:
 		return refuse(hb.Name, ashlar.Denied, "the host's disks belong to cluster %v, this is %v", hb.Cluster, s.Map().Cluster)
-	case hb.Service.FeatureLevel() < topology.Level3 && s.Map().Format() >= topology.FormatClasses:
-		return refuse(hb.Name, ashlar.Denied, "this host runs version 1 or 2, which would misread the cluster map: upgrade the host")
-	case hb.Moves == nil && s.Map().Filling():
-		return refuse(hb.Name, ashlar.Denied, "data is moving between disks, and this host runs version 1, which would not find it: "+
-			"upgrade the host, or wait until `ashlar moves` shows no moves")
-	case hb.Service.FeatureLevel() < s.Map().Stored.HostLevelMin():
-		return refuse(hb.Name, ashlar.Denied, "this host runs version %d, which would misread the metadata: upgrade the host", hb.Service.FeatureLevel())
 	}
 	for _, d := range hb.Disks {
 		if d.ID == (ashlar.DiskID{}) || d.Name == "" {

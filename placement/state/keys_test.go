@@ -13,6 +13,8 @@ var testNames = strings.Repeat("n", topology.NamesKeyBytes)
 
 func upgradedCrew(t *testing.T) *crew {
 	c := newCrew(t)
+	c.beats[0].Service.Level = topology.Level6
+	c.pass(time.Second)
 	if err := c.s.SetDiskKeys(c.now, 0, "first", testNames); !ashlar.Is(err, ashlar.Unavailable) {
 		t.Fatalf("beside older hosts: %v", err)
 	}
@@ -39,12 +41,12 @@ func TestNamesAreHiddenOnceAllDisksHaveTheKeys(t *testing.T) {
 		}
 	}
 	c.storeKeys(0, 1, 2, 3, 4)
-	if c.m().Keys.Current() || c.m().HidesNames() || c.m().LeaderFormat() == topology.FormatKeys {
+	if c.m().Keys.Current() || c.m().HidesNames() || c.m().Stored.LevelMin() == topology.Level7 {
 		t.Fatal("an online host lacks the keys, but they count as stored")
 	}
 	c.offline[5] = true
 	c.pass(5 * time.Second)
-	if !c.m().Keys.Current() || !c.m().HidesNames() || c.m().MemberLevelMin() != topology.Level7 || c.m().HostLevelMin() != topology.Level7 {
+	if !c.m().Keys.Current() || !c.m().HidesNames() || c.m().Stored.LevelMin() != topology.Level7 || c.m().Stored.HostLevelMin() != topology.Level7 {
 		t.Fatalf("an offline host holds the keys back, or version 6 is not ruled out: %+v", c.m().Keys)
 	}
 	first := c.m().Keys.Version

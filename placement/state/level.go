@@ -7,7 +7,7 @@ import (
 )
 
 // levelSettle is how long the members and gateways must have had a level before the map gets it:
-// an older gateway is not seen while it reconnects.
+// a gateway of the previous release is not seen while it reconnects.
 const levelSettle = 5 * time.Second
 
 // levels is what the scheduler knows about the services that send no heartbeats.
@@ -17,7 +17,7 @@ type levels struct {
 	rose     time.Time // when lowest last rose
 }
 
-// HearLevel records the lowest feature level of the placement members and gateways. Unless every
+// HearLevel records the lowest level of the placement members and gateways. Unless every
 // member has reported its own (complete), the level of the cluster does not rise.
 func (s *Machine) HearLevel(now time.Time, lowest topology.Level, complete bool) {
 	if lowest > s.levels.lowest {
@@ -34,26 +34,16 @@ func (s *Machine) tendLevel(now time.Time) {
 	if len(m.Hosts) == 0 {
 		return
 	}
-	level, before := s.levels.lowest, m.FeatureLevel()
+	level := s.levels.lowest
 	for _, h := range m.Hosts {
-		switch {
-		case h.State == topology.HostOut:
-		case h.Level == 0:
-			level = min(level, before)
-		default:
+		if h.State != topology.HostOut {
 			level = min(level, h.Level)
 		}
 	}
 	if !s.levels.complete || now.Sub(s.levels.rose) < levelSettle {
-		level = min(level, before)
+		level = min(level, m.Level)
 	}
-	if m.Format() >= topology.FormatClasses { // older services get no map
-		level = max(level, topology.Level3)
-	}
-	if level != m.Level {
-		s.edit().Level, s.edit().LevelSince = level, s.nextEpoch()
-		s.urgent = s.urgent || level < before
-	}
+	s.setLevel(now, max(level, topology.LevelMin)) // older services are rejected
 }
 
 // RecordFormats adds formats to those that the metadata is known to have.

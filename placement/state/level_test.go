@@ -5,68 +5,54 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
-func TestFeatureLevelIsTheLowest(t *testing.T) {
+// passAtLevel is pass with members and gateways of a level.
+func (c *crew) passAtLevel(d time.Duration, others topology.Level, complete bool) {
+	for range d / time.Second {
+		c.s.HearLevel(c.now, others, complete)
+		c.pass(time.Second)
+	}
+}
+
+func TestTheLevelIsTheLowest(t *testing.T) {
 	c := newCrew(t)
-	others, complete := topology.Level4, true
+	others, complete := topology.Level7, true
 	want := func(after time.Duration, level topology.Level, when string) {
 		t.Helper()
-		for range after / time.Second {
-			c.pass(time.Second)
-			c.s.HearLevel(c.now, others, complete)
-			if c.s.Pending() != nil {
-				c.s.Written()
-			}
-		}
-		if got := c.m().FeatureLevel(); got != level {
+		c.passAtLevel(after, others, complete)
+		if got := c.m().Level; got != level {
 			t.Fatalf("%s: level %d, want %d", when, got, level)
 		}
 	}
-	restart := func(host int, s health.Service) {
-		c.beats[host].Service, c.beats[host].Boot = s, ashlar.BootID(ashlar.NewID())
+	restart := func(level topology.Level) {
+		c.beats[0].Service.Level, c.beats[0].Boot = level, ashlar.BootID(ashlar.NewID())
 	}
-	current := health.Service{Level: topology.Level4}
-	for i := range c.beats {
-		want(time.Second, topology.Level3, "with a host of version 3")
-		restart(i, current)
-	}
-	want(time.Second, topology.Level4, "after the upgrade")
+	want(0, topology.Level7, "in a new cluster")
 
-	restart(0, health.Service{Version: "development"})
-	if _, err := c.s.Heartbeat(c.now, c.beats[0]); err != nil || c.s.Pending().Level != topology.Level2 {
-		t.Fatalf("the map that admits a host of version 2 has level %d: %v", c.m().Level, err)
+	restart(topology.Level6)
+	if _, err := c.s.Heartbeat(c.now, c.beats[0]); err != nil || c.s.Pending().Level != topology.Level6 {
+		t.Fatalf("the map that admits a host of version 6 has level %d: %v", c.m().Level, err)
 	}
 	c.s.Written()
 	c.offline[0] = true
 	c.s = New(c.cfg, c.s.Current(), c.now)
-	want(20*time.Second, topology.Level2, "under a new leader, while the older host is offline")
-	want(2*time.Minute, topology.Level4, "when it is marked out")
-	restart(0, current)
+	want(20*time.Second, topology.Level6, "under a new leader, while the older host is offline")
+	want(2*time.Minute, topology.Level7, "when it is marked out")
+	restart(topology.Level7)
 	c.offline[0] = false
 
 	since := c.m().LevelSince
-	others = topology.Level3
-	want(time.Second, topology.Level3, "with a gateway of version 3")
-	others = topology.Level4
-	want(2*time.Second, topology.Level3, "while that gateway may be reconnecting")
+	others = 5
+	want(time.Second, topology.Level6, "with a member of version 5")
+	others = topology.Level7
+	want(2*time.Second, topology.Level6, "while a gateway may be reconnecting")
 	complete = false
-	want(10*time.Second, topology.Level3, "while a member has not reported")
+	want(10*time.Second, topology.Level6, "while a member has not reported")
 	complete = true
-	want(time.Second, topology.Level4, "when it has")
+	want(time.Second, topology.Level7, "when it has")
 	if c.m().LevelSince <= since {
 		t.Error("the map does not reveal the rollback")
 	}
-
-	dropped := c.s.Current().Clone()
-	dropped.Level, dropped.PartitionsMove = 0, true
-	for i := range dropped.Hosts {
-		dropped.Hosts[i].Level = 0
-	}
-	c.s, c.offline[1] = New(c.cfg, dropped, c.now), true
-	want(20*time.Second, topology.Level3, "after a leader of version 3, while a host is offline")
-	c.offline[1] = false
-	want(time.Second, topology.Level4, "when it is back")
 }

@@ -35,7 +35,7 @@ func (s *Machine) checkLostShard() {
 	switch {
 	case !s.lostShardIsListed() || int(s.Map().LostShard) >= s.Map().StartedShards():
 	case c.lostFrom == 0:
-		// The new epoch tells this check from earlier ones, and CheckDue makes a leader of version 5 request it too.
+		// The new epoch tells this check from earlier ones, and CheckDue makes the next leader request it too.
 		s.edit().CheckDue = true
 		c.lostFrom = s.nextEpoch()
 		c.after = max(c.after, c.lostFrom)

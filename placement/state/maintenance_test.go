@@ -53,8 +53,8 @@ func TestMaintenanceHoldsOffTheRebuild(t *testing.T) {
 	}
 	c.pass(15 * time.Second)
 	c.wantStates("after it", topology.HostOut, "a", "d")
-	if has, _ := c.positions(1, 0); has != 0 || c.m().Format() != topology.FormatMoves {
-		t.Errorf("the failed disk has %d positions, the map has format %d", has, c.m().Format())
+	if has, _ := c.positions(1, 0); has != 0 || !c.m().Filling() {
+		t.Errorf("the failed disk has %d positions, and data moves: %t", has, c.m().Filling())
 	}
 	if err := c.s.Maintain(c.now, []string{"a"}, time.Hour); !ashlar.Is(err, ashlar.Denied) {
 		t.Errorf("maintenance of a host that is out: %v", err)

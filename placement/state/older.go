@@ -29,14 +29,14 @@ const compareMax = time.Minute
 // comparison is how far this machine's map has been compared with the one on the data disks.
 type comparison struct {
 	done  bool
-	since time.Time // when the first host that can compare them was heard
+	since time.Time // when the first host was heard
 }
 
 var errOutdated = errors.New("the placement quorum may have an older cluster map than the data disks: run `ashlar recover` first")
 
-// awaitComparison begins the wait with the first heartbeat of a release that compares the maps.
-func (s *Machine) awaitComparison(now time.Time, mem *heard) {
-	if s.compared.since.IsZero() && mem.service.FeatureLevel() >= topology.Level5 {
+// awaitComparison begins the wait with the first heartbeat.
+func (s *Machine) awaitComparison(now time.Time) {
+	if s.compared.since.IsZero() {
 		s.compared.since = now
 	}
 }
@@ -66,9 +66,8 @@ func (s *Machine) hearJournalMap(now time.Time, mem *heard, j health.Journal) {
 	}
 	switch {
 	case j.State != health.JournalMapNewer:
-		// A session that has not read its head has compared nothing, and an older release never will.
-		current := j.MapEpoch != 0 && mem.reported == s.written.Epoch && s.least <= s.written.Epoch
-		if current || !j.State.Held() && mem.service.FeatureLevel() < topology.Level5 {
+		// A session that has not read its head has compared nothing.
+		if j.MapEpoch != 0 && mem.reported == s.written.Epoch && s.least <= s.written.Epoch {
 			s.older, s.compared.done = false, true
 			set(s, func(m *topology.Map) *topology.Counters { return &m.Inherited }, topology.Counters{})
 		}

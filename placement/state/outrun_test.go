@@ -22,7 +22,7 @@ func newRestoredRig(t *testing.T, version4 bool, change func(*topology.Map)) res
 	r := restoredRig{shardRig: newShardRig(t, 1)}
 	h := &r.hosts[0]
 	h.Disks = append(h.Disks, Disk{ID: diskID("e"), Name: "h1/e", Bytes: 1 << 30})
-	h.Moves, h.Service.Level, h.Cluster = &health.Moves{}, topology.Level5, r.s.Current().Cluster
+	h.Moves, h.Service.Level, h.Cluster = &health.Moves{}, topology.Level6, r.s.Current().Cluster
 	h.Check = &health.Check{}
 	r.settle()
 	image := r.s.Current().Clone()

@@ -162,7 +162,7 @@ func TestADiskInDoubtWaitsOnlyForHostsThatAreUp(t *testing.T) {
 func TestANewLeaderMovesNothingWhileShard0IsSilent(t *testing.T) {
 	c := newCrew(t)
 	for h := range c.beats {
-		c.beats[h].Service.Level = topology.Level5
+		c.beats[h].Service.Level = topology.Level6
 	}
 	has, _ := c.positions(0, 0)
 	c.s = New(c.cfg, c.m(), c.now)

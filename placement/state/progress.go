@@ -139,7 +139,7 @@ func (p *progress) wasReturned(m *topology.Map, g int, f topology.Fill) bool {
 // moveFacts returns the progress of the moves, for the status.
 func (s *Machine) moveFacts() health.MoveFacts {
 	p := &s.progress
-	f := health.MoveFacts{Older: s.olderThanMoves()}
+	var f health.MoveFacts
 	if s.seats.unplaced > 0 {
 		f.NoDisk = s.seats.why
 	}
@@ -156,25 +156,10 @@ func (s *Machine) moveFacts() health.MoveFacts {
 		bytes, effort := p.hosts[h.ID].meter.rates()
 		f.Rate += bytes
 		f.EffortRate += effort
-		if mem.moves.PiecesDone == 0 && mem.moves.Done > 0 {
-			f.OlderRate += bytes
-		}
 		f.Listed.Add(mem.moves.Listed)
 		if mem.moves.Stalled != "" {
 			f.Stalled = append(f.Stalled, health.Stalled{Host: h.Name, Why: mem.moves.Stalled})
 		}
 	}
 	return f
-}
-
-// olderThanMoves names a host or member whose older release prevents moves. It leaves out a host that
-// has not reported yet, because its release is unknown.
-func (s *Machine) olderThanMoves() string {
-	who := s.olderService()
-	for _, h := range s.Map().Hosts {
-		if h.Name == who && s.heard[h.ID] == nil {
-			return ""
-		}
-	}
-	return who
 }

@@ -2,7 +2,6 @@ package state
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -43,7 +42,6 @@ const zoneRulePause = time.Minute
 // seats is the machine's state for reassigning positions. None of it is in the map.
 type seats struct {
 	failedSince map[ashlar.DiskID]time.Time
-	older       []string // members of the quorum whose release cannot reassign positions
 	// unplaced is the number of positions that found no new disk at the last attempt. why is the
 	// reason, and tried the time of that attempt.
 	unplaced int
@@ -73,9 +71,6 @@ type zoneRulePass struct {
 	hindered bool               // a portion has left work
 }
 
-// Older names the members of the quorum whose release would drop the Fills from the map.
-func (s *Machine) Older(members []string) { s.seats.older = members }
-
 // tendSeats runs on each tick on which data may move. It marks failed disks out, ends complete Fills, and then
 // reassigns the positions that need another disk.
 func (s *Machine) tendSeats(now time.Time) {
@@ -85,7 +80,7 @@ func (s *Machine) tendSeats(now time.Time) {
 	s.markFailedDisksOut(now)
 	s.replaceNamesakes()
 	s.dismissPulled()
-	if s.olderService() != "" {
+	if s.unheardHost() != "" {
 		return
 	}
 	s.endFills()
@@ -96,12 +91,8 @@ func (s *Machine) tendSeats(now time.Time) {
 	s.restoreZoneRule(now)
 }
 
-// olderService names a member or an online host that is not known to support reassigned positions. It
-// is empty if there is none.
-func (s *Machine) olderService() string {
-	if len(s.seats.older) > 0 {
-		return fmt.Sprintf("%s of the placement quorum", s.seats.older[0])
-	}
+// unheardHost names a host that is up and has not reported its moves to this leader, or nothing.
+func (s *Machine) unheardHost() string {
 	for _, h := range s.Map().Hosts {
 		if mem := s.heard[h.ID]; h.State == topology.HostUp && (mem == nil || mem.moves == nil) {
 			return h.Name

@@ -32,7 +32,7 @@ func newCrew(t *testing.T) *crew {
 	for h := range 6 {
 		name := string(rune('a' + h))
 		hb := Heartbeat{Name: name, Zone: string(rune('x' + h%3)), Boot: ashlar.BootID{byte(h + 1)}, Full: true, Moves: &health.Moves{}}
-		hb.Service.MapFormat = topology.FormatClasses
+		hb.Service.Level = topology.CurrentLevel()
 		for d := range 3 {
 			hb.Disks = append(hb.Disks, Disk{ID: ashlar.DiskID{byte(h + 1), byte(d)}, Name: name + string(rune('0'+d)), Bytes: 1 << 40, Sequence: 1})
 		}
@@ -127,7 +127,7 @@ func TestDeadDiskLosesItsPositions(t *testing.T) {
 		t.Errorf("the zone rule is broken: %v", bad)
 	}
 	c.s = New(c.cfg, c.m(), c.now) // a new leader continues
-	c.pass(4 * time.Second)
+	c.pass(compareMax + 4*time.Second)
 	c.want("under a new leader", 0, 0, 0, has)
 
 	c.fail(0, 0, false)
@@ -231,7 +231,7 @@ func TestNothingMovesWithoutReason(t *testing.T) {
 			t.Error("they never got successors")
 		}
 	})
-	t.Run("an older host", func(t *testing.T) {
+	t.Run("a host that has not reported", func(t *testing.T) {
 		c := newCrew(t)
 		before := c.m()
 		c.beats[5].Moves = nil
@@ -241,19 +241,8 @@ func TestNothingMovesWithoutReason(t *testing.T) {
 		c.beats[5].Moves = &health.Moves{}
 		c.pass(2 * time.Second)
 		if n := changed(before, c.m()); n == 0 {
-			t.Error("nothing moved after the upgrade")
+			t.Error("nothing moved after its report")
 		}
-	})
-	t.Run("an older member of the quorum", func(t *testing.T) {
-		c := newCrew(t)
-		before := c.m()
-		c.s.Older([]string{"p3"})
-		if err := c.s.Drain([]topology.DiskNum{1}, true); !ashlar.Is(err, ashlar.Unavailable) {
-			t.Errorf("a drain that p3 would forget: %v", err)
-		}
-		c.fail(0, 0, true)
-		c.pass(20 * time.Second)
-		still(t, c, before)
 	})
 }
 

@@ -21,8 +21,6 @@ func (s *Machine) recoverable(now time.Time, shard ashlar.ShardID) (*topology.Sh
 		return nil, notRecovered(shard, ashlar.Denied, "the cluster is not formed")
 	case int(shard) >= len(m.Shards):
 		return nil, notRecovered(shard, ashlar.Invalid, "there are %d shards, numbered from 0", len(m.Shards))
-	case s.check.older:
-		return nil, notRecovered(shard, ashlar.Denied, "a host runs an older release: upgrade it first")
 	}
 	sh := &m.Shards[shard]
 	var f health.Facts

@@ -77,10 +77,6 @@ func TestWhenARecoveryIsRejected(t *testing.T) {
 		r, left := brokenRig(t, 3)
 		r.wantUnchanged(name+", no such shard", ashlar.Invalid, begin(r, 1, left))
 
-		r.hosts[1].Check = nil
-		r.run(time.Second)
-		r.wantUnchanged(name+", an older host", ashlar.Denied, begin(r, 0, left))
-
 		r, left = brokenRig(t, 3)
 		r.hosts[0].Lost, r.hosts[1].Lost = nil, nil
 		r.report = &ShardReport{Index: 100, Leader: r.replicaOn(1)}

@@ -52,7 +52,7 @@ func (c *crew) finishMoves() {
 func TestZoneRuleIsRestoredAfterOutage(t *testing.T) {
 	for name, meanwhile := range map[string]func(*crew){
 		"same leader": func(*crew) {},
-		"new leader":  func(c *crew) { c.s = New(c.cfg, c.s.Current(), c.now) },
+		"new leader":  func(c *crew) { c.s = New(c.cfg, c.s.Current(), c.now); c.pass(compareMax) },
 		"new leader, and the zone starts late": func(c *crew) {
 			c.fill(0, 1, 2, 3, 4, 5)
 			c.pass(time.Second)
@@ -144,6 +144,7 @@ func TestZoneRuleIsRestoredOnceDisksHaveSpace(t *testing.T) {
 		t.Fatal("full disks have got positions")
 	}
 	c.s = New(c.cfg, c.s.Current(), c.now)
+	c.pass(compareMax)
 	c.finishMoves()
 	searched := c.s.seats.tried
 	c.pass(3 * zoneRulePause)

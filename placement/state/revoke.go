@@ -34,25 +34,27 @@ func (s *Machine) revokeUnused(now time.Time, name string) {
 }
 
 // noteCertificate keeps the name in a host's certificate, which is needed when the host is gone.
-func (s *Machine) noteCertificate(i int, hb Heartbeat) {
+func (s *Machine) noteCertificate(now time.Time, i int, hb Heartbeat) {
 	name := hb.Certified
 	if name == "" {
-		return // no TLS, or forwarded by a member of an older release
+		return // no TLS
 	}
 	if name == hb.Name {
 		name = ""
 	}
-	set(s, func(m *topology.Map) *string { return &m.Hosts[i].Certified }, name)
-}
-
-// revokeRemoved catches up on hosts that an older release removed, or whose revocation an
-// older leader dropped from the map: their disks still carry their names. It runs once in a
-// term, when the hosts that are up have shown their certificates.
-func (s *Machine) revokeRemoved(now time.Time) {
-	if s.revokedRemoved || now.Sub(s.listening) <= s.Map().Settings.DownAfter {
+	if s.Map().Hosts[i].Certified == name {
 		return
 	}
-	s.revokedRemoved = true
+	s.edit().Hosts[i].Certified = name
+	if s.Map().Supports(topology.Level7) { // its former certificate may be that of a removed host
+		s.revokeRemoved(now)
+	}
+}
+
+// revokeRemoved revokes the certificates of removed hosts, whose disks still carry their names. Versions 1
+// and 2 did not, and no release does while another host uses the certificate. So all hosts that may return
+// must have shown theirs.
+func (s *Machine) revokeRemoved(now time.Time) {
 	for _, d := range s.Map().Disks {
 		host, _, ok := strings.Cut(d.Name, "/")
 		if ok && s.Map().Host(d.Host) == nil && !strings.HasSuffix(d.Name, replacedMark) && s.revocation(storageRole, host) < 0 {

@@ -29,25 +29,6 @@ func TestSharedCertificateIsRevokedWithItsLastHost(t *testing.T) {
 	}
 }
 
-func TestHostRemovedByAnOlderReleaseIsRevoked(t *testing.T) {
-	now := time.Unix(2e9, 0)
-	s := New(Config{ExpectHosts: 9, ExpectDisks: 9}, &topology.Map{
-		Settings: topology.Settings{DownAfter: time.Second, OutAfter: time.Hour},
-		Hosts:    []topology.Host{{ID: 4, Name: "again", State: topology.HostOut}},
-		Disks: []topology.Disk{
-			{ID: ashlar.DiskID{1}, Host: 1, Name: "gone/d01"}, {ID: ashlar.DiskID{2}, Host: 1, Name: "gone/d02"},
-			{ID: ashlar.DiskID{3}, Host: 2, Name: "again/d01"}, {ID: ashlar.DiskID{4}, Host: 3, Name: "renamed/d01" + replacedMark},
-		},
-	}, now)
-	for range 8 {
-		now = now.Add(250 * time.Millisecond)
-		s.Tick(now)
-	}
-	if got := revokedNames(s.Map()); !slices.Equal(got, []string{"gone"}) {
-		t.Errorf("revoked %v", got)
-	}
-}
-
 func TestRolledBackQuorumGetsItsRevocationsBack(t *testing.T) {
 	r := newShardRig(t, 1)
 	r.settle()
@@ -65,18 +46,19 @@ func TestRolledBackQuorumGetsItsRevocationsBack(t *testing.T) {
 	}
 }
 
-// A host that is up may use the certificate of one that was removed, and shows it with its first heartbeat.
-func TestRemovedHostsAreRevokedOnceAfterAllWereHeard(t *testing.T) {
-	now := time.Unix(2e9, 0)
-	s := New(Config{ExpectHosts: 9}, &topology.Map{
-		Settings: topology.Settings{DownAfter: time.Second}, Disks: []topology.Disk{{Host: 1, Name: "gone/d01"}},
-	}, now)
-	for i, want := range []int{0, 0, 1, 0} {
-		now = now.Add(500 * time.Millisecond)
-		s.Tick(now)
-		if len(s.Map().Revoked) != want {
-			t.Errorf("tick %d: revoked %v", i, revokedNames(s.Map()))
-		}
-		s.edit().Revoked = nil
+func TestSharedCertificateIsRevokedWhenItsLastHostGetsAnother(t *testing.T) {
+	c := newCrew(t)
+	c.beats[0].Certified = "gone"
+	c.pass(time.Second)
+	c.s.edit().Disks = append(c.m().Disks, topology.Disk{ID: ashlar.DiskID{99}, Host: 99, Name: "gone/d01", State: topology.DiskOut})
+	c.beats[1].Certified = "other"
+	c.pass(time.Second)
+	if got := revokedNames(c.m()); got != nil {
+		t.Errorf("revoked %v while a host uses it", got)
+	}
+	c.beats[0].Certified = c.beats[0].Name
+	c.pass(time.Second)
+	if got := revokedNames(c.m()); !slices.Equal(got, []string{"gone"}) {
+		t.Errorf("revoked %v", got)
 	}
 }

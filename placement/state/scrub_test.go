@@ -42,10 +42,4 @@ func TestAForgottenScrubPauseIsVisibleAndEnds(t *testing.T) {
 	if disks := c.s.Map().Disks; advisesResume(0, health.ScrubPaused) || disks[0].ScrubRequested.IsZero() || !disks[1].ScrubRequested.IsZero() {
 		t.Errorf("after a start the disks are %+v", disks)
 	}
-	c.must(c.s.SetScrub(c.now, first, false, day))
-	c.beats[0].Service.Level = topology.Level5
-	c.pass(time.Second)
-	if advisesResume(0, health.ScrubPaused) {
-		t.Error("a host of version 5 counts as paused")
-	}
 }

@@ -92,7 +92,7 @@ func (s *Machine) hearShards(now time.Time, host ashlar.HostID, mem *heard, hb H
 	mem.lost, mem.leaderless, mem.outdated = mem.lost[:0], hb.Leaderless, hb.Outdated
 	mem.shardsHeld, mem.replicasBelow = hb.ShardsHeld, hb.ReplicasBelow
 	mem.storeDamaged, mem.storeSetAside = hb.StoreDamaged, hb.StoreSetAside
-	s.awaitComparison(now, mem)
+	s.awaitComparison(now)
 	s.keepForReplica(now, hb.KeepBefore)
 	for _, id := range hb.Lost {
 		for i := range s.Map().Shards {

@@ -101,20 +101,6 @@ func TestShardIsRecordedWhenItHasStarted(t *testing.T) {
 	}
 }
 
-func TestShardOfAnOlderReleaseIsRecordedWithTheRestartOfItsHost(t *testing.T) {
-	r := newShardRig(t, 1)
-	older := r.s.Current().Clone()
-	older.Shards[0].Starting = false
-	r.s = New(r.s.cfg, older, r.now)
-	r.hosts[0].Boot[0]++
-	if _, err := r.s.Heartbeat(r.now, r.hosts[0]); err != nil {
-		t.Fatal(err)
-	}
-	if m := r.s.Pending(); m == nil || m.Hosts[0].Boot != r.hosts[0].Boot || !m.Shards[0].Existed() {
-		t.Fatalf("%+v", m)
-	}
-}
-
 func TestShardWithoutItsMajorityIsLost(t *testing.T) {
 	for wiped := 2; wiped <= 3; wiped++ {
 		r := newShardRig(t, 3)
@@ -276,8 +262,8 @@ func TestRollbackWaitsForTheOperator(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if m := r.s.Map(); m.Generation != uint64(r.now.UnixMicro()) || m.LeaderFormat() != topology.FormatGeneration {
-		t.Errorf("generation %d in format %d", m.Generation, m.LeaderFormat())
+	if m := r.s.Map(); m.Generation != uint64(r.now.UnixMicro()) {
+		t.Errorf("generation %d", m.Generation)
 	}
 	if kept := r.s.Map().Restore; !kept.Unnamed(r.now.Add(-time.Hour), 0) || kept.Backup.IsZero() {
 		t.Errorf("pieces that lost their rows are not kept: %+v", kept)

@@ -42,8 +42,8 @@ func TestSmallSizeOfANewCluster(t *testing.T) {
 		"no saving":      {topology.MediumSSD, code(1, 3), false, ashlar.MiB},
 	} {
 		m := formOnSSDs(t, tc.first, tc.large, tc.configured).m()
-		if !m.Formed() || m.Settings.SmallMax != tc.want || m.Format() >= topology.FormatClasses {
-			t.Errorf("%s: formed %v in format %d with a limit of %d, want %d", name, m.Formed(), m.Format(), m.Settings.SmallMax, tc.want)
+		if !m.Formed() || m.Settings.SmallMax != tc.want || len(m.Tables) > 0 {
+			t.Errorf("%s: formed %v with %d tables and a limit of %d, want %d", name, m.Formed(), len(m.Tables), m.Settings.SmallMax, tc.want)
 		}
 	}
 }

@@ -163,11 +163,11 @@ type Heartbeat struct {
 	// ShardsHeld is one more than the highest shard that the host has state of.
 	ShardsHeld int
 	// ReplicasBelow is one more than the highest id of a replica that it has state of. It is 0
-	// while the host opens its metadata store, and from versions 1 to 4.
+	// while the host opens its metadata store.
 	ReplicasBelow ashlar.ReplicaID
 	// Moves is nil from a host that knows of no seats that move.
 	Moves *health.Moves
-	// Service is what the host's daemon says of itself, zero if it is an older one.
+	// Service is what the host's daemon says of itself.
 	Service health.Service
 	// Number counts the heartbeats of a boot, 0 from a host that does not count.
 	Number uint64
@@ -262,9 +262,7 @@ type Machine struct {
 	urgent   bool // next may not wait
 	older    bool // than the map on the data disks
 	compared comparison
-	// revokedRemoved is set once revokeRemoved has run.
-	revokedRemoved bool
-	expected       expected
+	expected expected
 	// strandedAt is when a running host of another cluster last called this empty quorum.
 	strandedAt time.Time
 	// faulted is when a host or disk last changed its state, or a disk showed a fault.
@@ -332,12 +330,14 @@ func New(cfg Config, m *topology.Map, now time.Time) *Machine {
 		s.urgent, s.compared.done = true, true
 		s.next = &topology.Map{
 			Cluster: cfg.Cluster, Name: cfg.Name, Settings: cfg.Settings, NextHost: 1, NextReplica: 1,
+			Level: topology.CurrentLevel(), LevelSince: 1, PartitionsMove: true,
 		}
 	}
 	s.numbers = make(map[ashlar.DiskID]int, len(s.Map().Disks))
 	for i, d := range s.Map().Disks {
 		s.numbers[d.ID] = i
 	}
+	s.migrate(now)
 	if s.Map().CheckDue {
 		s.needBothChecks()
 	}
@@ -377,6 +377,7 @@ func (s *Machine) Pending() *topology.Map {
 	if s.next == nil || !s.urgent && s.pace.spare < 1 {
 		return nil
 	}
+	s.migrate(s.ticked)
 	s.next.Epoch = s.nextEpoch()
 	s.revise()
 	s.holdMark()
@@ -437,7 +438,6 @@ func (s *Machine) Tick(now time.Time) {
 	}
 	s.endMaintenance(now)
 	s.trust()
-	s.revokeRemoved(now)
 	s.form(now)
 	s.boundRestore(now)
 	s.tendCheck()

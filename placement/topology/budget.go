@@ -8,7 +8,7 @@ import "ashlar"
 const MoveBytesPerDisk = 32 * ashlar.MiB
 
 // MoveBudget returns a host's budget in bytes per second. Rebuilds and moves keep to it only if Settings.MoveBytes
-// is set, or on a host below Level6.
+// is set.
 func (m *Map) MoveBudget(host ashlar.HostID) uint64 {
 	if m.Settings.MoveBytes > 0 {
 		return m.Settings.MoveBytes

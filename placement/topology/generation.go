@@ -7,7 +7,7 @@ import (
 )
 
 // RecoveredSince reports whether a shard may have lost rows or request ids since an earlier map.
-// A quorum of version 3 sets no Generation, but its recovery replaces all replicas.
+// A quorum of version 3 set no Generation, but its recovery replaced all replicas.
 func (m *Map) RecoveredSince(then *Map, shard ashlar.ShardID) bool {
 	if m == then {
 		return false

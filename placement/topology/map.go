@@ -78,7 +78,7 @@ type Host struct {
 	Maintenance time.Time
 	// Lost: the host is out because an operator declared it lost.
 	Lost bool
-	// Level is the feature level of the run named by Boot; 0 after an older leader wrote the map.
+	// Level is that of the run named by Boot. Versions 1 to 3 stored none.
 	Level Level
 	// Machine is the configured name of its machine, and Kernel the boot id of its kernel. Each may be empty.
 	Machine, Kernel string
@@ -212,8 +212,7 @@ type Shard struct {
 	Overridden ashlar.Epoch
 	// Blind: that only ended a wait for disks or replicas. The operator was shown nothing newer, and has abandoned nothing.
 	Blind bool
-	// Obeyed: the shard has continued since, so the command does not apply any more. A leader of version 5 or older
-	// drops it, and such hosts ignore it.
+	// Obeyed: the shard has continued since, so the command does not apply any more.
 	Obeyed bool
 }
 
@@ -277,8 +276,7 @@ type Settings struct {
 	MoveBytes uint64
 	// MovesPaused stops that, but for pieces that their stripe lacks.
 	MovesPaused bool
-	// WideCells allows extents of layout 2. A cluster that version 1 or 2 created lacks it, so that it
-	// can be rolled back. A member of those versions drops it, which only ends their use for new data.
+	// WideCells allows extents of layout 2. A migration sets it in a cluster that version 1 or 2 created.
 	WideCells bool
 }
 
@@ -301,39 +299,37 @@ type Map struct {
 	// Generation grows whenever a shard may have lost rows, log indexes or request ids: with each
 	// recovery, restore and accepted rollback. It is 0 before the first one.
 	Generation uint64
-	// Revised is the epoch of the last change of the settings, storage classes or revocations. It is
-	// 0 after a leader of version 4 or older wrote the map.
+	// Revised is the epoch of the last change of the settings, storage classes or revocations. Versions 1 to 4
+	// stored none.
 	Revised ashlar.Epoch
 	// Inherited is zero, unless a leader has changed the map before it was compared with the one on the
-	// data disks. It then has the counters from before those changes. A leader of version 4 or older drops it.
+	// data disks. It then has the counters from before those changes.
 	Inherited Counters
 	// CheckDue: a disk may have been set back and its two data checks have not ended, or the last check found
-	// unreadable stripes. It tells the next leader, and keeps replaced data. A leader of version 4 or older drops it.
+	// unreadable stripes. It tells the next leader, and keeps replaced data.
 	CheckDue bool
 	// LostShard is the highest shard that the buckets last needed while the map lacked it, or 0. It stays until that
-	// shard has started, and a later data check is complete. A leader of version 5 or older drops it.
+	// shard has started, and a later data check is complete.
 	LostShard ashlar.ShardID
 	// PartitionClosed: a data check has met a partition that rejects requests, and none has read all partitions since.
-	// A leader of version 5 or older drops it.
 	PartitionClosed bool
 	// HadGateway is set when the first gateway follows the map of the formed cluster. GatewaysOffline is set once
-	// none has done so for a while, and until one does. A leader of version 5 or older drops both.
+	// none has done so for a while, and until one does.
 	HadGateway, GatewaysOffline bool
 	// Revoked are the certificates that no service accepts.
 	Revoked []Revocation
-	// PartitionsMove: all services understand buckets whose partitions have split or moved. An
-	// older release drops it, which is safe.
+	// PartitionsMove: partitions may split or move, so a recovery must expect that some have. A migration
+	// sets it in a cluster that lacks it. A leader of version 6 may clear it.
 	PartitionsMove bool
 	// PartitionsMoved is set before the first split or move, and never cleared.
 	PartitionsMoved bool
 	// Tables is empty while Settings says all about the only one. Use Table and SetTable.
 	Tables []Table
-	// Level is the lowest feature level of all services. An older leader drops it. Use Supports.
+	// Level says which formats may be written. Use Supports.
 	Level Level
 	// LevelSince is the epoch in which Level last changed. It reveals a rollback that is over.
 	LevelSince ashlar.Epoch
-	// Stored are the formats in the metadata that rule out older releases. A leader of version 4
-	// drops them, and the gateways record them again.
+	// Stored are the formats in the metadata.
 	Stored StoredFormats
 	// Keys has a secret, and must not be printed.
 	Keys DiskKeys `json:"-"`
@@ -359,10 +355,10 @@ type Restore struct {
 	// Created is as of when the backup is, Adopted when the quorum took its map.
 	// Both are zero once an operator has released what was written in between.
 	Created, Adopted time.Time
-	// Unfinished is zero unless a recovery has yet to add rows, or to reconcile the shards. A leader of version 4 drops it.
+	// Unfinished is zero unless a recovery has yet to add rows, or to reconcile the shards.
 	Unfinished Unfinished
 	// At and Dated record the results of Map.RestoredAt, which is how to read them. Recoveries keep them, even
-	// those that set a new Run. Releases up to version 5 drop both.
+	// those that set a new Run. Versions 1 to 5 stored neither.
 	At    time.Time
 	Dated bool
 }
@@ -620,3 +616,8 @@ func (m *Map) Clone() *Map {
 
 // DiskOutAfter is how long a single failed disk may be offline before it is marked out.
 func (s Settings) DiskOutAfter() time.Duration { return s.OutAfter / 10 }
+
+// Filling reports whether any position is being filled.
+func (m *Map) Filling() bool {
+	return slices.ContainsFunc(m.Groups, func(g Group) bool { return len(g.Fills) > 0 })
+}

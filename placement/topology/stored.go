@@ -2,8 +2,8 @@ package topology
 
 import "strings"
 
-// StoredFormats is a set of formats in the metadata that an older release would misread. The map
-// has each from before it is first written, and never loses it, so such a release gets no map.
+// StoredFormats is a set of formats in the metadata. The map has each from before it is first written,
+// and never loses it, so a release that would misread one gets no map.
 type StoredFormats uint32
 
 // The stored formats. The numbers are sent between services, so only append.
@@ -34,56 +34,45 @@ const (
 	StoresRateLimits
 )
 
-// storedFormats says who must understand each format. Gateways must understand all.
-var storedFormats = []struct {
-	format   StoredFormats
-	name     string
-	level    Level
-	forHosts bool
-}{
-	{StoresRangeSplits, "partitions that split by key range or in parallel", Level4, true},
-	{StoresAccounts, "accounts", Level4, false},
-	{StoresSignOnUsers, "users of single sign-on", Level4, false},
-	{StoresMinIOPolicies, "policies with MinIO's rules", Level4, false},
-	{StoresFallbackKeys, "secrets that are sealed without a keyring", Level4, false},
-	{StoresAuditedBuckets, "buckets whose requests are audited", Level4, false},
-	{StoresSitePair, "a pair of sites", Level5, true},
-	{StoresCompression, "buckets with compression", Level5, true},
-	{StoresSpreadUsage, "usage counts on several shards", Level5, false},
-	{StoresMerges, "partitions that have merged", Level5, true},
-	{StoresHiddenNames, "encrypted names on the data disks", Level7, true},
-	{StoresRateLimits, "rate limits", Level7, false},
+// storedNames is in the order of the formats.
+var storedNames = []string{
+	"partitions that split by key range or in parallel",
+	"accounts",
+	"users of single sign-on",
+	"policies with MinIO's rules",
+	"secrets that are sealed without a keyring",
+	"buckets whose requests are audited",
+	"a pair of sites",
+	"buckets with compression",
+	"usage counts on several shards",
+	"partitions that have merged",
+	"encrypted names on the data disks",
+	"rate limits",
 }
 
 // String names the formats for people.
 func (s StoredFormats) String() string {
 	var names []string
-	for _, f := range storedFormats {
-		if s&f.format != 0 {
-			names = append(names, f.name)
+	for i, name := range storedNames {
+		if s&(1<<i) != 0 {
+			names = append(names, name)
 		}
 	}
 	return strings.Join(names, ", ")
 }
 
-// HostLevelMin returns the level that a host needs for these formats.
-func (s StoredFormats) HostLevelMin() Level {
-	level := Level1
-	for _, f := range storedFormats {
-		if s&f.format != 0 && f.forHosts {
-			level = max(level, f.level)
-		}
-	}
-	return level
+// OfThisRelease returns those of the formats that the previous release would misread.
+func (s StoredFormats) OfThisRelease() StoredFormats {
+	return s & (StoresHiddenNames | StoresRateLimits)
 }
 
-// GatewayLevelMin returns the level that a gateway needs for these formats.
-func (s StoredFormats) GatewayLevelMin() Level {
-	level := Level1
-	for _, f := range storedFormats {
-		if s&f.format != 0 {
-			level = max(level, f.level)
-		}
+// LevelMin returns the level that a gateway or a placement member needs for these formats.
+func (s StoredFormats) LevelMin() Level {
+	if s.OfThisRelease() != 0 {
+		return Level7
 	}
-	return level
+	return LevelMin
 }
+
+// HostLevelMin returns the level that a host needs for these formats.
+func (s StoredFormats) HostLevelMin() Level { return (s &^ StoresRateLimits).LevelMin() }

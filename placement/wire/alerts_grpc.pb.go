@@ -31,7 +31,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Alerts has the calls of `ashlar alert`. Members of versions 1 to 5 do not implement it.
+// Alerts has the calls of `ashlar alert`.
 type AlertsClient interface {
 	// SetAlerts changes the settings. Repeating it is safe. The leader does it.
 	SetAlerts(ctx context.Context, in *SetAlertsRequest, opts ...grpc.CallOption) (*AlertsReply, error)
@@ -119,7 +119,7 @@ func (c *alertsClient) RelayAlert(ctx context.Context, in *AlertShare, opts ...g
 // All implementations must embed UnimplementedAlertsServer
 // for forward compatibility.
 //
-// Alerts has the calls of `ashlar alert`. Members of versions 1 to 5 do not implement it.
+// Alerts has the calls of `ashlar alert`.
 type AlertsServer interface {
 	// SetAlerts changes the settings. Repeating it is safe. The leader does it.
 	SetAlerts(context.Context, *SetAlertsRequest) (*AlertsReply, error)

@@ -18,7 +18,7 @@ func FromJournal(j health.Journal) *JournalReport {
 		Overridden: uint64(j.Overridden), Error: strings.ToValidUTF8(line[:min(len(line), journalErrorMax)], "")}
 }
 
-// ToJournal reads a report, which an older release does not send.
+// ToJournal reads a report, which may be missing.
 func ToJournal(w *JournalReport) health.Journal {
 	return health.Journal{State: health.JournalState(min(w.GetState(), 255)), Lag: time.Duration(w.GetLagNanos()), Error: w.GetError(),
 		MapEpoch: ashlar.Epoch(w.GetMapEpoch()), PartitionsMoved: w.GetPartitionsMoved(), Overridden: ashlar.Epoch(w.GetOverridden())}

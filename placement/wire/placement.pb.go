@@ -543,7 +543,7 @@ type HeartbeatRequest struct {
 	// How the pieces stand that belong on other disks. Missing from a host that knows of no
 	// seats that move.
 	Moves *Moves `protobuf:"bytes,26,opt,name=moves,proto3" json:"moves,omitempty"`
-	// What the host's daemon is. Missing from an older one.
+	// What the host's daemon is.
 	Service *Service `protobuf:"bytes,27,opt,name=service,proto3" json:"service,omitempty"`
 	// Counts the heartbeats of this boot from 1; 0 from a host that does not count.
 	Number uint64 `protobuf:"varint,28,opt,name=number,proto3" json:"number,omitempty"`
@@ -560,17 +560,17 @@ type HeartbeatRequest struct {
 	// One more than the highest metadata shard that the host has state of.
 	ShardsHeld uint32 `protobuf:"varint,70,opt,name=shards_held,json=shardsHeld,proto3" json:"shards_held,omitempty"`
 	// One more than the highest id of a replica that it has state of. 0 while it opens its metadata
-	// store, and from versions 1 to 4.
+	// store.
 	ReplicasBelow uint64 `protobuf:"varint,71,opt,name=replicas_below,json=replicasBelow,proto3" json:"replicas_below,omitempty"`
 	// Unless 0, older pieces without a row must be kept: a replaced replica of the host may have their rows.
 	KeepBeforeUnixNanos int64 `protobuf:"varint,72,opt,name=keep_before_unix_nanos,json=keepBeforeUnixNanos,proto3" json:"keep_before_unix_nanos,omitempty"`
 	// The least epoch with which a data check must begin to find the pieces that the full repair queue has dropped.
 	RepairCheckEpoch uint64 `protobuf:"varint,73,opt,name=repair_check_epoch,json=repairCheckEpoch,proto3" json:"repair_check_epoch,omitempty"`
-	// The journal on one of its disks has yet to be compared with the metadata shards. False from versions 1 to 5.
+	// The journal on one of its disks has yet to be compared with the metadata shards.
 	Comparing bool `protobuf:"varint,74,opt,name=comparing,proto3" json:"comparing,omitempty"`
-	// Its metadata store is damaged. False from versions 1 to 5.
+	// Its metadata store is damaged.
 	StoreDamaged bool `protobuf:"varint,75,opt,name=store_damaged,json=storeDamaged,proto3" json:"store_damaged,omitempty"`
-	// A lost replica was set aside with an earlier, damaged store. False from versions 1 to 5.
+	// A lost replica was set aside with an earlier, damaged store.
 	StoreSetAside bool `protobuf:"varint,76,opt,name=store_set_aside,json=storeSetAside,proto3" json:"store_set_aside,omitempty"`
 	// What its disks have. Sealed is set only if it is newer than the host's map.
 	Keys *DiskKeys `protobuf:"bytes,77,opt,name=keys,proto3" json:"keys,omitempty"`
@@ -942,11 +942,9 @@ type Service struct {
 	UnreachableHosts []uint32 `protobuf:"varint,6,rep,packed,name=unreachable_hosts,json=unreachableHosts,proto3" json:"unreachable_hosts,omitempty"`
 	// It has tls-mode = "prefer".
 	TlsOptional bool `protobuf:"varint,7,opt,name=tls_optional,json=tlsOptional,proto3" json:"tls_optional,omitempty"`
-	// Missing from other services, and from gateways of versions 1 and 2.
+	// Missing from other services.
 	Gateway *GatewayReport `protobuf:"bytes,8,opt,name=gateway,proto3" json:"gateway,omitempty"`
-	// The newest format of the map that it knows; 0 from versions 1 and 2.
-	MapFormat uint32 `protobuf:"varint,15,opt,name=map_format,json=mapFormat,proto3" json:"map_format,omitempty"`
-	// Its feature level; 0 from versions 1 to 3.
+	// Its release: a topology.Level.
 	Level uint32 `protobuf:"varint,16,opt,name=level,proto3" json:"level,omitempty"`
 	// The physical machine that a host runs on; empty if that is not configured.
 	Machine string `protobuf:"bytes,17,opt,name=machine,proto3" json:"machine,omitempty"`
@@ -954,7 +952,7 @@ type Service struct {
 	WaitsForSpace bool `protobuf:"varint,18,opt,name=waits_for_space,json=waitsForSpace,proto3" json:"waits_for_space,omitempty"`
 	// Set by the member that a gateway watches, if it does not know the gateway's map: at least that map's epoch.
 	UnknownEpoch uint64 `protobuf:"varint,19,opt,name=unknown_epoch,json=unknownEpoch,proto3" json:"unknown_epoch,omitempty"`
-	// The boot id of a host's kernel, and the topology.Drives of its state directory. Versions 1 to 6 report neither.
+	// The boot id of a host's kernel, and the topology.Drives of its state directory. Version 6 reports neither.
 	Kernel        string `protobuf:"bytes,30,opt,name=kernel,proto3" json:"kernel,omitempty"`
 	StateDrives   string `protobuf:"bytes,31,opt,name=state_drives,json=stateDrives,proto3" json:"state_drives,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1045,13 +1043,6 @@ func (x *Service) GetGateway() *GatewayReport {
 		return x.Gateway
 	}
 	return nil
-}
-
-func (x *Service) GetMapFormat() uint32 {
-	if x != nil {
-		return x.MapFormat
-	}
-	return 0
 }
 
 func (x *Service) GetLevel() uint32 {
@@ -1393,7 +1384,7 @@ type Moves struct {
 	Compares   bool      `protobuf:"varint,5,opt,name=compares,proto3" json:"compares,omitempty"`
 	Compared   []*Filled `protobuf:"bytes,6,rep,name=compared,proto3" json:"compared,omitempty"`
 	ComparedAt uint64    `protobuf:"varint,7,opt,name=compared_at,json=comparedAt,proto3" json:"compared_at,omitempty"`
-	// The pieces of bytes_done, and a health.Listed. Versions 1 to 5 report neither.
+	// The pieces of bytes_done, and a health.Listed.
 	PiecesDone      uint64  `protobuf:"varint,8,opt,name=pieces_done,json=piecesDone,proto3" json:"pieces_done,omitempty"`
 	ListedPositions float64 `protobuf:"fixed64,9,opt,name=listed_positions,json=listedPositions,proto3" json:"listed_positions,omitempty"`
 	ListedBytes     uint64  `protobuf:"varint,10,opt,name=listed_bytes,json=listedBytes,proto3" json:"listed_bytes,omitempty"`
@@ -1585,7 +1576,7 @@ type Check struct {
 	Stored         []*Stored `protobuf:"bytes,8,rep,name=stored,proto3" json:"stored,omitempty"`
 	BeganUnixNanos int64     `protobuf:"varint,9,opt,name=began_unix_nanos,json=beganUnixNanos,proto3" json:"began_unix_nanos,omitempty"`
 	TookNanos      int64     `protobuf:"varint,10,opt,name=took_nanos,json=tookNanos,proto3" json:"took_nanos,omitempty"`
-	// Whether the checks make progress. Versions 1 to 5 send none of these.
+	// Whether the checks make progress.
 	FailedUnixNanos  int64  `protobuf:"varint,11,opt,name=failed_unix_nanos,json=failedUnixNanos,proto3" json:"failed_unix_nanos,omitempty"`
 	Running          bool   `protobuf:"varint,12,opt,name=running,proto3" json:"running,omitempty"`
 	Steps            uint64 `protobuf:"varint,13,opt,name=steps,proto3" json:"steps,omitempty"`
@@ -2381,26 +2372,26 @@ type DiskReport struct {
 	Indexing bool `protobuf:"varint,26,opt,name=indexing,proto3" json:"indexing,omitempty"`
 	// It is a directory on the volume of its host's state directory.
 	SharesStateVolume bool `protobuf:"varint,27,opt,name=shares_state_volume,json=sharesStateVolume,proto3" json:"shares_state_volume,omitempty"`
-	// A diskstate.Condition. Versions 1 to 5 report none.
+	// A diskstate.Condition.
 	State     uint32 `protobuf:"varint,28,opt,name=state,proto3" json:"state,omitempty"`
 	StateWhy  string `protobuf:"bytes,29,opt,name=state_why,json=stateWhy,proto3" json:"state_why,omitempty"`
 	Failing   bool   `protobuf:"varint,30,opt,name=failing,proto3" json:"failing,omitempty"`
 	Readable  bool   `protobuf:"varint,31,opt,name=readable,proto3" json:"readable,omitempty"`
 	BadBlocks uint64 `protobuf:"varint,32,opt,name=bad_blocks,json=badBlocks,proto3" json:"bad_blocks,omitempty"`
 	Outages   uint64 `protobuf:"varint,33,opt,name=outages,proto3" json:"outages,omitempty"`
-	// The pieces on it. Versions 1 to 5 report none.
+	// The pieces on it.
 	Pieces uint64 `protobuf:"varint,34,opt,name=pieces,proto3" json:"pieces,omitempty"`
-	// What they are. Versions 1 to 6 do not say.
+	// What they are. Version 6 does not say.
 	Content []*Held `protobuf:"bytes,70,rep,name=content,proto3" json:"content,omitempty"`
-	// What its open segments have left. Versions 1 to 6 do not say.
+	// What its open segments have left. Version 6 does not say.
 	OpenRoom uint64 `protobuf:"varint,71,opt,name=open_room,json=openRoom,proto3" json:"open_room,omitempty"`
 	// Identifies the faults in this report, for Disk.cleared_stamps.
 	FaultStamps string `protobuf:"bytes,35,opt,name=fault_stamps,json=faultStamps,proto3" json:"fault_stamps,omitempty"`
-	// A health.DiskLatency. Versions 1 to 5 report none.
+	// A health.DiskLatency.
 	ReadLatencyNanos  int64 `protobuf:"varint,45,opt,name=read_latency_nanos,json=readLatencyNanos,proto3" json:"read_latency_nanos,omitempty"`
 	WriteLatencyNanos int64 `protobuf:"varint,46,opt,name=write_latency_nanos,json=writeLatencyNanos,proto3" json:"write_latency_nanos,omitempty"`
 	FlushLatencyNanos int64 `protobuf:"varint,47,opt,name=flush_latency_nanos,json=flushLatencyNanos,proto3" json:"flush_latency_nanos,omitempty"`
-	// The topology.Drives that it is on. Versions 1 to 6 report none.
+	// The topology.Drives that it is on. Version 6 reports none.
 	Drives        string `protobuf:"bytes,60,opt,name=drives,proto3" json:"drives,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2915,10 +2906,10 @@ type ScrubReport struct {
 	Waiting  uint64 `protobuf:"varint,6,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	Repaired uint64 `protobuf:"varint,7,opt,name=repaired,proto3" json:"repaired,omitempty"`
 	Unread   uint64 `protobuf:"varint,8,opt,name=unread,proto3" json:"unread,omitempty"`
-	// A pass runs at full speed, and has come so far. Versions 1 to 5 report neither.
+	// A pass runs at full speed, and has come so far.
 	Hurried bool   `protobuf:"varint,9,opt,name=hurried,proto3" json:"hurried,omitempty"`
 	Percent uint32 `protobuf:"varint,10,opt,name=percent,proto3" json:"percent,omitempty"`
-	// The pieces of a rebuild are not all verified, and the topology.GroupSet that they are of. Versions 1 to 6 report neither.
+	// The pieces of a rebuild are not all verified, and the topology.GroupSet that they are of. Version 6 reports neither.
 	Verifying        bool   `protobuf:"varint,11,opt,name=verifying,proto3" json:"verifying,omitempty"`
 	UnverifiedGroups string `protobuf:"bytes,12,opt,name=unverified_groups,json=unverifiedGroups,proto3" json:"unverified_groups,omitempty"`
 	unknownFields    protoimpl.UnknownFields
@@ -3135,7 +3126,7 @@ type WatchRequest struct {
 	// the encoded map that it holds; 0: none.
 	Changes bool   `protobuf:"varint,2,opt,name=changes,proto3" json:"changes,omitempty"`
 	Sum     uint64 `protobuf:"fixed64,3,opt,name=sum,proto3" json:"sum,omitempty"`
-	// Who watches. Missing from an older one.
+	// Who watches.
 	Service       *Service `protobuf:"bytes,4,opt,name=service,proto3" json:"service,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5208,8 +5199,7 @@ type RecoverShardRequest struct {
 	Forwarded bool `protobuf:"varint,5,opt,name=forwarded,proto3" json:"forwarded,omitempty"`
 	// The host of a survivor that the shard's list does not name; otherwise 0.
 	SurvivorHost uint32 `protobuf:"varint,6,opt,name=survivor_host,json=survivorHost,proto3" json:"survivor_host,omitempty"`
-	// Only records this recovery in the map, or with finished removes it. Run is empty then, so that
-	// version 4 rejects the request.
+	// Only records this recovery in the map, or with finished removes it. Run is empty then.
 	Unfinished *Unfinished `protobuf:"bytes,7,opt,name=unfinished,proto3" json:"unfinished,omitempty"`
 	Finished   bool        `protobuf:"varint,8,opt,name=finished,proto3" json:"finished,omitempty"`
 	// With survivor: the recovery has seen nothing that the survivor lacks, and so abandons nothing.
@@ -5921,19 +5911,14 @@ type PingReply struct {
 	StoreBytesMax uint64 `protobuf:"varint,4,opt,name=store_bytes_max,json=storeBytesMax,proto3" json:"store_bytes_max,omitempty"`
 	// The member's clock; 0 if it does not say.
 	ClockUnixNanos int64 `protobuf:"varint,5,opt,name=clock_unix_nanos,json=clockUnixNanos,proto3" json:"clock_unix_nanos,omitempty"`
-	// The member keeps what the map says of seats that move.
-	Moves bool `protobuf:"varint,6,opt,name=moves,proto3" json:"moves,omitempty"`
-	// The member reads a map that is stored as a whole one and what changed since.
+	// Always true. Version 6 takes a member without it for version 1.
 	Changes bool `protobuf:"varint,7,opt,name=changes,proto3" json:"changes,omitempty"`
 	// The member takes TLS, and speaks it with those that do.
 	Secure bool `protobuf:"varint,8,opt,name=secure,proto3" json:"secure,omitempty"`
-	// What the member is. Missing from an older one.
+	// What the member is.
 	Service *Service `protobuf:"bytes,9,opt,name=service,proto3" json:"service,omitempty"`
-	// The gateways that watch through this member. Those of an older release do not say who
-	// they are: their names are addresses, and they have no role.
+	// The gateways that watch through this member.
 	Watchers []*Service `protobuf:"bytes,10,rep,name=watchers,proto3" json:"watchers,omitempty"`
-	// The newest format of the map that the member knows; 0 from versions 1 and 2.
-	MapFormat uint32 `protobuf:"varint,20,opt,name=map_format,json=mapFormat,proto3" json:"map_format,omitempty"`
 	// The services that the member has lately rejected as too old for the map.
 	Rejected      []*Service `protobuf:"bytes,21,rep,name=rejected,proto3" json:"rejected,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -6005,13 +5990,6 @@ func (x *PingReply) GetClockUnixNanos() int64 {
 	return 0
 }
 
-func (x *PingReply) GetMoves() bool {
-	if x != nil {
-		return x.Moves
-	}
-	return false
-}
-
 func (x *PingReply) GetChanges() bool {
 	if x != nil {
 		return x.Changes
@@ -6038,13 +6016,6 @@ func (x *PingReply) GetWatchers() []*Service {
 		return x.Watchers
 	}
 	return nil
-}
-
-func (x *PingReply) GetMapFormat() uint32 {
-	if x != nil {
-		return x.MapFormat
-	}
-	return 0
 }
 
 func (x *PingReply) GetRejected() []*Service {
@@ -7053,7 +7024,7 @@ type Host struct {
 	Lost bool `protobuf:"varint,12,opt,name=lost,proto3" json:"lost,omitempty"`
 	// The feature level of this boot; 0 if it is not known.
 	Level uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`
-	// See topology.Host. A leader of version 6 or older drops these.
+	// See topology.Host. A leader of version 6 drops these.
 	Machine       string `protobuf:"bytes,15,opt,name=machine,proto3" json:"machine,omitempty"`
 	Kernel        string `protobuf:"bytes,16,opt,name=kernel,proto3" json:"kernel,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -7220,7 +7191,7 @@ type Disk struct {
 	// A topology.Medium, and whether an operator has set it.
 	Medium    uint32 `protobuf:"varint,10,opt,name=medium,proto3" json:"medium,omitempty"`
 	MediumSet bool   `protobuf:"varint,11,opt,name=medium_set,json=mediumSet,proto3" json:"medium_set,omitempty"`
-	// See topology.Disk. A leader of version 5 or older drops these.
+	// See topology.Disk.
 	LastResort                bool   `protobuf:"varint,12,opt,name=last_resort,json=lastResort,proto3" json:"last_resort,omitempty"`
 	ClearedUnixNanos          int64  `protobuf:"varint,13,opt,name=cleared_unix_nanos,json=clearedUnixNanos,proto3" json:"cleared_unix_nanos,omitempty"`
 	AutoDrain                 bool   `protobuf:"varint,14,opt,name=auto_drain,json=autoDrain,proto3" json:"auto_drain,omitempty"`
@@ -8086,7 +8057,7 @@ const file_placement_proto_rawDesc = "" +
 	"trashShard\x122\n" +
 	"\x15trash_backlog_seconds\x18[ \x01(\rR\x13trashBacklogSeconds\x12\x1f\n" +
 	"\vtrash_error\x18\\ \x01(\tR\n" +
-	"trashError\"\xa6\x04\n" +
+	"trashError\"\x8d\x04\n" +
 	"\aService\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -8095,15 +8066,13 @@ const file_placement_proto_rawDesc = "" +
 	"\tauthority\x18\x05 \x01(\v2\x19.ashlar.placement.v1.TermR\tauthority\x12+\n" +
 	"\x11unreachable_hosts\x18\x06 \x03(\rR\x10unreachableHosts\x12!\n" +
 	"\ftls_optional\x18\a \x01(\bR\vtlsOptional\x12<\n" +
-	"\agateway\x18\b \x01(\v2\".ashlar.placement.v1.GatewayReportR\agateway\x12\x1d\n" +
-	"\n" +
-	"map_format\x18\x0f \x01(\rR\tmapFormat\x12\x14\n" +
+	"\agateway\x18\b \x01(\v2\".ashlar.placement.v1.GatewayReportR\agateway\x12\x14\n" +
 	"\x05level\x18\x10 \x01(\rR\x05level\x12\x18\n" +
 	"\amachine\x18\x11 \x01(\tR\amachine\x12&\n" +
 	"\x0fwaits_for_space\x18\x12 \x01(\bR\rwaitsForSpace\x12#\n" +
 	"\runknown_epoch\x18\x13 \x01(\x04R\funknownEpoch\x12\x16\n" +
 	"\x06kernel\x18\x1e \x01(\tR\x06kernel\x12!\n" +
-	"\fstate_drives\x18\x1f \x01(\tR\vstateDrives\"\x89\a\n" +
+	"\fstate_drives\x18\x1f \x01(\tR\vstateDrivesJ\x04\b\x0f\x10\x10\"\x89\a\n" +
 	"\rGatewayReport\x12\x18\n" +
 	"\akeyring\x18\x01 \x01(\tR\akeyring\x12\x19\n" +
 	"\broot_key\x18\x02 \x01(\tR\arootKey\x12\x1b\n" +
@@ -8488,23 +8457,20 @@ const file_placement_proto_rawDesc = "" +
 	"\a_paused\"%\n" +
 	"\rSetMovesReply\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\"\r\n" +
-	"\vPingRequest\"\xbd\x03\n" +
+	"\vPingRequest\"\x94\x03\n" +
 	"\tPingReply\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\tR\x06leader\x12\x1f\n" +
 	"\vstore_bytes\x18\x03 \x01(\x04R\n" +
 	"storeBytes\x12&\n" +
 	"\x0fstore_bytes_max\x18\x04 \x01(\x04R\rstoreBytesMax\x12(\n" +
-	"\x10clock_unix_nanos\x18\x05 \x01(\x03R\x0eclockUnixNanos\x12\x14\n" +
-	"\x05moves\x18\x06 \x01(\bR\x05moves\x12\x18\n" +
+	"\x10clock_unix_nanos\x18\x05 \x01(\x03R\x0eclockUnixNanos\x12\x18\n" +
 	"\achanges\x18\a \x01(\bR\achanges\x12\x16\n" +
 	"\x06secure\x18\b \x01(\bR\x06secure\x126\n" +
 	"\aservice\x18\t \x01(\v2\x1c.ashlar.placement.v1.ServiceR\aservice\x128\n" +
 	"\bwatchers\x18\n" +
-	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\x12\x1d\n" +
-	"\n" +
-	"map_format\x18\x14 \x01(\rR\tmapFormat\x128\n" +
-	"\brejected\x18\x15 \x03(\v2\x1c.ashlar.placement.v1.ServiceR\brejected\"\xdf\b\n" +
+	" \x03(\v2\x1c.ashlar.placement.v1.ServiceR\bwatchers\x128\n" +
+	"\brejected\x18\x15 \x03(\v2\x1c.ashlar.placement.v1.ServiceR\brejectedJ\x04\b\x06\x10\aJ\x04\b\x14\x10\x15\"\xdf\b\n" +
 	"\x03Map\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\fR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +

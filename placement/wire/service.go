@@ -31,14 +31,14 @@ func (id *Identity) Ends() (certificate, ca time.Time) {
 // FromService encodes what a service reports about itself.
 func FromService(s health.Service) *Service {
 	return &Service{Role: s.Role, Name: s.Name, Version: s.Version, Certificate: fromTerm(s.Certificate), Authority: fromTerm(s.Authority), TlsOptional: s.TLSOptional,
-		Gateway: fromGateway(s.Gateway), MapFormat: uint32(s.MapFormat), Level: uint32(s.Level), Machine: s.Machine, WaitsForSpace: s.WaitsForSpace,
+		Gateway: fromGateway(s.Gateway), Level: uint32(s.Level), Machine: s.Machine, WaitsForSpace: s.WaitsForSpace,
 		Kernel: s.Kernel, StateDrives: string(s.StateDrives)}
 }
 
 // ToService is the inverse of FromService. A service that says nothing is the zero one.
 func ToService(w *Service) health.Service {
 	return health.Service{Role: w.GetRole(), Name: w.GetName(), Version: w.GetVersion(), Certificate: toTerm(w.GetCertificate()), Authority: toTerm(w.GetAuthority()), TLSOptional: w.GetTlsOptional(),
-		Gateway: toGateway(w.GetGateway()), MapFormat: int(w.GetMapFormat()), Level: topology.Level(w.GetLevel()), Machine: w.GetMachine(), WaitsForSpace: w.GetWaitsForSpace(),
+		Gateway: toGateway(w.GetGateway()), Level: topology.Level(w.GetLevel()), Machine: w.GetMachine(), WaitsForSpace: w.GetWaitsForSpace(),
 		Kernel: w.GetKernel(), StateDrives: topology.Drives(w.GetStateDrives())}
 }
 

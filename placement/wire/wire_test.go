@@ -21,14 +21,14 @@ func sample() *topology.Map {
 	return &topology.Map{
 		Cluster: ashlar.ClusterID{1, 2}, Name: "prod", Epoch: 7, Generation: 9, Revised: 6, CheckDue: true,
 		LostShard: 3, PartitionClosed: true, Keys: topology.DiskKeys{Version: 2, Sealed: "sealed", Stored: 1, Names: strings.Repeat("n", 32)},
-		Inherited: topology.Counters{Groups: 1, NextReplica: 2, Moved: 3, Revised: 4}, LevelSince: 5, Stored: topology.StoresAccounts, NextHost: 3, NextReplica: 4, PartitionsMove: true, PartitionsMoved: true, Level: topology.Level3,
+		Inherited: topology.Counters{Groups: 1, NextReplica: 2, Moved: 3, Revised: 4}, LevelSince: 5, Stored: topology.StoresAccounts, NextHost: 3, NextReplica: 4, PartitionsMove: true, PartitionsMoved: true, Level: topology.Level6,
 		Settings: topology.Settings{
 			Large: ashlar.Code{K: 8, M: 4}, Small: ashlar.Code{K: 1, M: 2}, SmallMax: 1 << 20, StripeBytes: 16 << 20,
 			BucketShards: 4, DownAfter: 3 * time.Second, OutAfter: 10 * time.Minute,
 			MoveBytes: 1 << 26, MovesPaused: true,
 		},
 		Hosts: []topology.Host{
-			{ID: 1, Name: "b1", Zone: "a", Rack: "r", Addr: "10.0.0.1:1", RPC: "10.0.0.1:2", Boot: ashlar.BootID{9}, Since: since, Certified: "b1.test", Level: topology.Level4},
+			{ID: 1, Name: "b1", Zone: "a", Rack: "r", Addr: "10.0.0.1:1", RPC: "10.0.0.1:2", Boot: ashlar.BootID{9}, Since: since, Certified: "b1.test", Level: topology.Level6},
 			{ID: 2, Name: "b2", Zone: "b", State: topology.HostOut, Machine: "m", Kernel: "k"},
 		},
 		Disks: []topology.Disk{

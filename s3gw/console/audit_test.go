@@ -77,7 +77,7 @@ func newAuditedSite(t *testing.T, rows meta.Store) *site {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cluster := onlyMap{m: &topology.Map{Epoch: 1, Level: topology.Level4, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2), Settings: topology.Settings{BucketShards: 2}}}
+	cluster := onlyMap{m: &topology.Map{Epoch: 1, Level: topology.Level6, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2), Settings: topology.Settings{BucketShards: 2}}}
 	s := &site{t: t, store: store.New(rows, &content{}, cluster.Map, store.Options{})}
 	t.Cleanup(s.store.Close)
 	log := auditlog.New(auditlog.Config{Queues: s.store.Events(), Meta: rows, Objects: &auditObjects{}})

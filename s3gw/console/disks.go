@@ -16,9 +16,9 @@ const diskRowsMax = 200
 // disksPage is what `ashlar disk status` prints, by server.
 type disksPage struct {
 	// Host is the only server that is shown, or empty.
-	Host           string
-	Counts, Caveat string
-	Status         health.Status
+	Host   string
+	Counts string
+	Status health.Status
 	// Servers have rows, and Others only a link. Both begin with the gravest fault.
 	Servers, Others []server
 	Old             string
@@ -73,7 +73,7 @@ func (c *Console) disks(r *http.Request) (any, error) {
 }
 
 func (p *disksPage) fill(table health.DiskTable, now time.Time) {
-	p.Counts, p.Caveat = table.Counts(), table.Caveat()
+	p.Counts = table.Counts()
 	all, rows := p.Host != "" || len(table) <= diskRowsMax, 0
 	for _, disks := range table.GroupBy(func(d *health.DiskRow) string { return d.Host }) {
 		s := server{Name: disks[0].Host, Zone: disks[0].Zone, Rack: disks[0].Rack, Faulty: disks[0].Faulty, Counts: disks.Counts()}

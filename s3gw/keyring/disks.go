@@ -117,13 +117,12 @@ func (l *Live) firstWritesWait() bool {
 	if roster := l.view.Load().roster; roster != nil && roster.BeganHidden && m.Supports(topology.Level7) && !m.HidesNames() {
 		wait = true
 	}
-	l.disks.awaited.Store(!wait && m.FeatureLevel() != 0)
+	l.disks.awaited.Store(!wait && m != nil)
 	return wait
 }
 
-// isUpgraded reports whether an older release has, or just had, a part in the cluster. The level of a new
-// cluster takes a moment to rise from 0.
-func isUpgraded(m *topology.Map) bool { return m.FeatureLevel() != 0 && !m.Supports(topology.Level7) }
+// isUpgraded reports whether an earlier release has, or just had, a part in the cluster. A new one begins at the current level.
+func isUpgraded(m *topology.Map) bool { return m != nil && !m.Supports(topology.Level7) }
 
 func (l *Live) keepsDisks() bool {
 	return l.cluster != nil && l.cluster.SetDiskKeys != nil && l.hasKeys()

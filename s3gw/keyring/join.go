@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -162,7 +161,7 @@ func (m *member) census(ctx context.Context) census {
 		return census{incomplete: "the placement quorum does not respond"}
 	}
 	if !slices.ContainsFunc(st.Gateways, func(g health.Gateway) bool { return g.Name == m.Self.Name && g.ReportsKeys }) {
-		return census{incomplete: "the placement quorum does not list gateway " + m.Self.Name + "; it may run an older version"}
+		return census{incomplete: "the placement quorum does not list gateway " + m.Self.Name}
 	}
 	m.asked = time.Now()
 	return census{online: st.Gateways, differ: slices.ContainsFunc(st.Codes, func(c health.Code) bool { return c.Code == health.KeyringsDiffer && !c.Note })}
@@ -192,10 +191,8 @@ func (m *member) round(ctx context.Context, cluster *topology.Map) error {
 		now := time.Now().UTC().Truncate(time.Second)
 		m.enter(r, file, now)
 		m.dropPreviousEntry(r, c)
-		enterOlder(r, c, now)
-		if cluster.Supports(topology.Level5) {
-			sought = m.seekUnopened(r)
-		}
+		dropOlder(r)
+		sought = m.seekUnopened(r)
 		waiting = m.accept(r, file, c)
 		m.enter(r, file, now)
 		return nil
@@ -379,29 +376,13 @@ func (m *member) enter(r *Roster, file *Ring, now time.Time) {
 	r.Gateways = slices.DeleteFunc(r.Gateways, func(g Gateway) bool { return now.Sub(g.Seen) > RememberFor })
 }
 
-// enterOlder remembers the gateways of version 2, which do not enter themselves, until they
-// are upgraded. Version 1 is known only by an address, which an upgrade would not replace.
-func enterOlder(r *Roster, c census, now time.Time) {
-	if c.incomplete != "" {
-		return
-	}
-	upgraded := map[string]bool{}
+// dropOlder removes the entries that earlier releases made for gateways of version 2, once those have their own.
+func dropOlder(r *Roster) {
+	entered := map[string]bool{}
 	for _, g := range r.Gateways {
-		upgraded[g.Name] = upgraded[g.Name] || g.Keyring != ""
+		entered[g.Name] = entered[g.Name] || g.Keyring != ""
 	}
-	for _, o := range c.online {
-		if _, err := netip.ParseAddr(o.Name); o.ReportsKeys || err == nil {
-			continue
-		}
-		upgraded[o.Name] = false
-		i := slices.IndexFunc(r.Gateways, func(g Gateway) bool { return g.Name == o.Name && g.Keyring == "" })
-		if i < 0 {
-			r.Gateways = append(r.Gateways, Gateway{Name: o.Name, Seen: now})
-		} else if now.Sub(r.Gateways[i].Seen) >= seenEvery {
-			r.Gateways[i].Seen = now
-		}
-	}
-	r.Gateways = slices.DeleteFunc(r.Gateways, func(g Gateway) bool { return g.Keyring == "" && upgraded[g.Name] })
+	r.Gateways = slices.DeleteFunc(r.Gateways, func(g Gateway) bool { return g.Keyring == "" && entered[g.Name] })
 }
 
 // accept accepts the keys that all gateways have, and says what holds the last other one back.

@@ -28,7 +28,7 @@
 //
 // A gateway holds its keyring as a Live, which reloads the file. It opens with every key, but
 // seals with the last sse-s3 key that the Roster accepts. The roster is the row 'i' 'w' 0x00 of
-// shard 0, as JSON, and changes by compare-and-set. Older releases never read it.
+// shard 0, as JSON, and changes by compare-and-set.
 //
 // Each gateway enters the digests of its keys. A key is accepted when every entry has it, and
 // the placement quorum lists no gateway without an entry. Acceptance is never taken back, so a

@@ -77,7 +77,7 @@ type Gateway struct {
 	// Name and Listen identify it.
 	Name   string `json:"name"`
 	Listen string `json:"listen,omitempty"`
-	// Keyring is empty for an older release, which other gateways have entered.
+	// Keyring is empty in the entry that an earlier release made for a gateway of version 2.
 	Keyring string `json:"keyring,omitempty"`
 	// Current seals for SSE-S3, Default for SSE-KMS. Both are zero if Vault seals, unless Current seals secrets.
 	Current Key  `json:"current,omitzero"`
@@ -168,7 +168,7 @@ func (r *Roster) Lacking(k Key) []Gateway {
 // Lacks says why a gateway that Lacking returned holds a key back.
 func (g Gateway) Lacks(k Key) string {
 	if g.Keyring == "" {
-		return fmt.Sprintf("gateway %s runs an older version, which cannot confirm that it has %s", g.Name, k)
+		return fmt.Sprintf("gateway %s has not confirmed that it has %s", g.Name, k)
 	}
 	if g.Listen != "" {
 		return fmt.Sprintf("gateway %s at %s does not have %s", g.Name, g.Listen, k)

@@ -92,8 +92,7 @@ func TestANewKeyWaitsForEveryGateway(t *testing.T) {
 		"the status lags behind":     {status: confirmed},
 		"no entry":                   {status: listing(self, other), waiting: "other has not confirmed"},
 		"an offline one lacks it":    {status: listing(self), entered: true, waiting: "other does not have"},
-		"version 2":                  {status: listing(self, health.Gateway{Name: "other"}), waiting: "other runs an older version"},
-		"version 1":                  {status: listing(self, health.Gateway{Name: "192.0.2.1"}), waiting: "192.0.2.1 runs an older version"},
+		"without its keyring":        {status: listing(self, health.Gateway{Name: "other"}), waiting: "other has not confirmed"},
 		"no status":                  {status: listing(self), err: errInjected, waiting: "does not respond"},
 		"an old status":              {status: health.Status{Gateways: []health.Gateway{self}, AsOf: "noon"}, waiting: "does not respond"},
 		"a status that lacks itself": {waiting: "does not list gateway self"},
@@ -119,28 +118,12 @@ func TestANewKeyWaitsForEveryGateway(t *testing.T) {
 	}
 }
 
-func TestAnOlderGatewayIsRememberedUntilItIsUpgraded(t *testing.T) {
-	r, began := &Roster{}, time.Unix(1e9, 0)
-	older := []health.Gateway{{Name: "a"}, {Name: "192.0.2.1"}, {Name: "b", ReportsKeys: true}}
-	step := func(when string, c census, after time.Duration, want string) {
-		t.Helper()
-		enterOlder(r, c, began.Add(after))
-		var got []string
-		for _, g := range r.Gateways {
-			got = append(got, fmt.Sprint(g.Name, g.Keyring, "@", g.Seen.Sub(began).Hours()))
-		}
-		if strings.Join(got, " ") != want {
-			t.Errorf("%s: %q, want %q", when, got, want)
-		}
+func TestAGatewayOfVersion2IsRememberedUntilItIsUpgraded(t *testing.T) {
+	r := &Roster{Gateways: []Gateway{{Name: "a"}, {Name: "b"}, {Name: "a", Keyring: "keys"}}}
+	dropOlder(r)
+	if len(r.Gateways) != 2 || r.Gateways[0].Name != "b" || r.Gateways[1].Keyring == "" {
+		t.Errorf("%+v", r.Gateways)
 	}
-	step("in an incomplete list", census{online: older, incomplete: "no leader"}, 0, "")
-	step("online", census{online: older}, 0, "a@0")
-	step("soon after", census{online: older}, seenEvery-1, "a@0")
-	step("later", census{online: older}, seenEvery, "a@1")
-	step("offline", census{}, 2*seenEvery, "a@1")
-	r.Gateways = append(r.Gateways, Gateway{Name: "a", Keyring: "+keys", Seen: began})
-	step("beside a newer one of its name", census{online: older}, 2*seenEvery, "a@2 a+keys@0")
-	step("upgraded", census{}, 2*seenEvery, "a+keys@0")
 }
 
 // A scan calls no key unused that an entry names.

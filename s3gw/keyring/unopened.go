@@ -7,7 +7,7 @@ package keyring
 // If its file has no key of that name, the name goes into Roster.Sought, so that the report outlasts
 // a restart. A scan adds such names too, and removes those that no row has. If the file has a key of
 // that name, nothing tells another key from a damaged row, so only the process remembers the row. The same
-// holds for Vault's keys, and while a gateway of version 4 may drop the names from the roster.
+// holds for Vault's keys.
 
 import (
 	"context"

@@ -11,7 +11,7 @@ import (
 
 // MinIOVersion as a document's Version selects MinIO's rules for it: which action a request
 // needs, how resources match, and what conditions see. Such a document concerns only S3 actions and
-// MinIO's admin API, and as a bucket policy only anonymous requests. Versions 1 to 3 read it as a denial of everything.
+// MinIO's admin API, and as a bucket policy only anonymous requests.
 const MinIOVersion = "MinIO"
 
 // MinIOBytesMax bounds such a document, without its spaces. It is twice MinIO's bound.

@@ -14,15 +14,8 @@ var minioBucketActions = words(`s3:ListenBucketNotification s3:ForceDeleteBucket
 
 const userWithoutAccount = "arn:aws:iam:::user/"
 
-// HasMinIOForms reports whether a policy has a form that versions 1 to 5 read as a denial of everything.
-// In an identity policy, that is one of MinIO's actions in a Deny or in NotAction.
-func (p *Policy) HasMinIOForms() bool { return p.minioForms }
-
-// acceptMinIOForm reports whether the document may have such a form, and notes that it has one.
-func (b *builder) acceptMinIOForm() bool {
-	b.minioForms = b.minio && b.kind == Bucket
-	return b.minioForms
-}
+// acceptMinIOForm reports whether the document may have such a form.
+func (b *builder) acceptMinIOForm() bool { return b.minio && b.kind == Bucket }
 
 // isMinIOAction reports whether an action or wildcard matches one of MinIO's actions, and none of AWS's.
 func isMinIOAction(p pattern) bool {

@@ -6,7 +6,6 @@ import (
 	"encoding/json/jsontext"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -174,8 +173,6 @@ type builder struct {
 	kind   Kind
 	bucket string
 	minio  bool
-	// minioForms becomes the result of Policy.HasMinIOForms.
-	minioForms bool
 	// variables is nil in a document without them.
 	variables func(name string) bool
 }
@@ -238,7 +235,6 @@ func (b *builder) policy(members object) (*Policy, error) {
 		sids[sid] = true
 		p.statements = append(p.statements, *s)
 	}
-	p.minioForms = b.minioForms
 	return p, nil
 }
 
@@ -296,9 +292,6 @@ func (b *builder) statement(o object) (*statement, string, error) {
 		return nil, "", errors.New("missing required field Resource, or one where it cannot stand")
 	case s.notPrincipals && b.kind == Trust:
 		return nil, "", errors.New("NotPrincipal cannot stand in a trust policy")
-	}
-	if b.kind == Identity && (s.deny || s.notActions) && slices.ContainsFunc(s.actions, isMinIOAction) {
-		b.minioForms = true
 	}
 	return s, sid, nil
 }

@@ -98,7 +98,6 @@ type Policy struct {
 	statements []statement
 	minio      *minioPolicy // in place of statements
 	observer   func(Match)  // nil, except in the result of Observed
-	minioForms bool
 }
 
 type statement struct {

@@ -78,8 +78,6 @@ type SiteStatus struct {
 	Conflicts          bool  `json:"conflicts,omitempty"`
 	// AskedKeepDeleted is a shorter delay that was set at the primary, such as "1h0m0s". It is not in force.
 	AskedKeepDeleted string `json:"asked_keep_deleted,omitempty"`
-	// NeedsVersion is set while a standby cannot be downgraded below that version.
-	NeedsVersion int `json:"needs_version,omitempty"`
 	// Affected counts the versions or conflicts, in the response to SiteApplyDeletions or SiteDismissDeletions.
 	Affected int64 `json:"affected,omitempty"`
 	// AuditBuckets and KeptBuckets, the copies of deleted buckets, belong to this site alone.

@@ -16,7 +16,7 @@ import (
 
 func (r *rig) setCompression(on bool) {
 	r.change(func() {
-		r.m.Level, r.m.Stored, r.m.Settings.MoveBytes = topology.Level5, topology.StoresCompression, 1<<30
+		r.m.Level, r.m.Stored, r.m.Settings.MoveBytes = topology.Level6, topology.StoresCompression, 1<<30
 	})
 	r.must(r.Store.SetCompression(r.t.Context(), "b", on))
 }

@@ -6,7 +6,6 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/internal/limits/quotas"
@@ -156,7 +155,7 @@ func (s *Store) tryCreate(ctx context.Context, owner, name, region string, opt B
 		return err
 	}
 	b.Row.Settings = catalog.InitialSettings(owner, opt.Settings)
-	if s.compressNew && m.Supports(topology.Level5) {
+	if s.compressNew {
 		if err := catalog.PutSetting(b.Row, row.SettingCompression, []byte(catalog.CompressionOn)); err != nil {
 			return err
 		}

@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"ashlar"
-	"ashlar/placement/topology"
 	. "ashlar/s3gw/internal/storetest"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
@@ -15,12 +13,6 @@ import (
 // The record has a format that version 4 rejects from the first time that compression is on.
 func TestCompressionSetting(t *testing.T) {
 	r := NewRig(t)
-	upgrading := store.New(r.Meta, r.Stripes, func() *topology.Map {
-		m := ClusterMap()
-		m.Level = topology.Level4
-		return m
-	}, store.Options{CompressNewBuckets: true})
-	defer upgrading.Close()
 	expect := func(bucket string, on bool, format uint32) {
 		t.Helper()
 		b, err := r.Internals().Catalog.LookupFresh(r.Ctx, bucket)
@@ -29,22 +21,17 @@ func TestCompressionSetting(t *testing.T) {
 			t.Fatalf("%s: compression is %v in a record of format %d, want %v and %d", bucket, a.Compresses(), b.Row.Format, on, format)
 		}
 	}
-	if err := upgrading.SetCompression(r.Ctx, "b", true); !ashlar.Is(err, ashlar.Unavailable) || !strings.Contains(err.Error(), "complete the upgrade") {
-		t.Errorf("during an upgrade: %v", err)
-	}
-	Want(t, upgrading.SetCompression(r.Ctx, "b", false), nil)
+	Want(t, r.SetCompression(r.Ctx, "b", false), nil)
 	expect("b", false, row.Format)
 	Want(t, r.SetCompression(r.Ctx, "b", true), nil)
 	expect("b", true, row.FormatWithCompression)
-	Want(t, upgrading.SetCompression(r.Ctx, "b", false), nil)
+	Want(t, r.SetCompression(r.Ctx, "b", false), nil)
 	expect("b", false, row.FormatWithCompression)
 	Want(t, r.SetCompression(r.Ctx, "other", true), store.ErrNoSuchBucket)
 
-	Want(t, upgrading.CreateBucket(r.Ctx, "me", "early", ""), nil)
-	expect("early", false, row.Format)
-	upgraded := store.New(r.Meta, r.Stripes, ClusterMap, store.Options{CompressNewBuckets: true})
-	defer upgraded.Close()
-	Want(t, upgraded.CreateBucket(r.Ctx, "me", "late", ""), nil)
+	compressing := store.New(r.Meta, r.Stripes, ClusterMap, store.Options{CompressNewBuckets: true})
+	defer compressing.Close()
+	Want(t, compressing.CreateBucket(r.Ctx, "me", "late", ""), nil)
 	expect("late", true, row.FormatWithCompression)
 }
 

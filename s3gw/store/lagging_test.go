@@ -44,21 +44,14 @@ func (r *rig) lagBehind(t *testing.T, bucket string, maps func() *topology.Map) 
 }
 
 func TestADeleteReadsOnlyTheNearestReplica(t *testing.T) {
-	older := func() *topology.Map {
-		m := testMap()
-		m.Level = topology.Level5
-		return m
+	r := newRig(t)
+	r.put(t, "b", "k", "x")
+	s, replica := r.lagBehind(t, "b", testMap)
+	want(t, s.unput(r.ctx, "b", "k", Conditions{}), nil)
+	if replica.leaderReads != 0 {
+		t.Errorf("%d reads went to the leader", replica.leaderReads)
 	}
-	for leaderReads, maps := range []func() *topology.Map{testMap, older} {
-		r := newRig(t)
-		r.put(t, "b", "k", "x")
-		s, replica := r.lagBehind(t, "b", maps)
-		want(t, s.unput(r.ctx, "b", "k", Conditions{}), nil)
-		if replica.leaderReads != leaderReads {
-			t.Errorf("at level %d, %d reads went to the leader", maps().Level, replica.leaderReads)
-		}
-		r.audit(t)
-	}
+	r.audit(t)
 }
 
 func TestAnOutdatedRowDecidesNoDelete(t *testing.T) {

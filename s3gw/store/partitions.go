@@ -17,7 +17,6 @@ type Partitions struct {
 	Bucket     string      `json:"bucket"`
 	Partitions []Partition `json:"partitions"`
 	// Relocations are the splits, moves and merges in progress, and Relocation is the first of them.
-	// Version 3 sets only that.
 	Relocation  *Relocation   `json:"relocation,omitempty"`
 	Relocations []*Relocation `json:"relocations,omitempty"`
 	// AtOnce is how many of them the gateways work on at the same time; 0 stands for one.
@@ -32,8 +31,7 @@ type Partition = split.Partition
 // Relocation is a move to one shard, a split onto two, or a merge.
 type Relocation = split.Progress
 
-// ErrRelocating says that the partition is being split or moved or, while a service of version 3
-// runs, any of the bucket.
+// ErrRelocating says that the partition is being split or moved.
 var ErrRelocating = storeerr.ErrSplitting
 
 // Partitions lists those of a bucket. Errors: ErrNoSuchBucket.
@@ -102,7 +100,7 @@ func (s *Store) StalledRelocation() string {
 
 // Spread begins to split the partitions whose rows take more than partitionBytes, and to move
 // partitions from the largest shards to the smallest. It returns how many it has begun.
-// It splits by range, and by hash while a service of version 3 runs. It also splits by hash those
+// It splits by range. It also splits by hash those
 // that its calls have found busy for minutes, and merges an empty range of each bucket that has no split running.
 // If a shard cannot be read, it begins the splits among the others, and returns that shard's error.
 func (s *Store) Spread(ctx context.Context, partitionBytes int64) (begun int, err error) {

@@ -35,8 +35,7 @@ type Options struct {
 	Region string
 	// Keys seals the data keys of SSE-S3 and SSE-KMS. Nil has none.
 	Keys Keys
-	// CompressNewBuckets switches compression on in each bucket that is created, once the cluster
-	// has topology.Level5.
+	// CompressNewBuckets switches compression on in each bucket that is created.
 	CompressNewBuckets bool
 	// Day is how long the lifecycle worker takes a day to be; 24 hours if zero.
 	Day time.Duration

@@ -9,7 +9,7 @@ import (
 )
 
 func TestChangesOfBucketsCommitTheRecordOfAView(t *testing.T) {
-	m := &topology.Map{Epoch: 1, Level: topology.Level5, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2), Settings: topology.Settings{BucketShards: 2}}
+	m := &topology.Map{Epoch: 1, Level: topology.Level6, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2), Settings: topology.Settings{BucketShards: 2}}
 	var s *Store
 	ctx := t.Context()
 	changes := []func() error{

@@ -386,7 +386,7 @@ groups:
           description: A host or gateway is rejected, a gateway fails requests, or a placement member takes part in elections but cannot lead.
           remedy: >-
             The cluster uses a feature that this service's release does not support. Install the newer release on that
-            server, and restart the service. See docs/reference/compatibility.md#formats.
+            server, and restart the service. See docs/reference/upgrade.md.
           runbook_url: file:///usr/share/doc/ashlar/docs/reference/alerts.md#ashlarservicetooold
       - alert: AshlarVersionsMixed
         expr: count without (instance, service, version, revision, go) (count without (instance, service, go) (ashlar_build_info)) > 1

@@ -122,7 +122,7 @@ func TestEveryCommandIsAudited(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cluster.Close()
-	m, err := cluster.Placement().Wait(t.Context(), func(m *topology.Map) bool { return m.Supports(topology.Level4) })
+	m, err := cluster.Placement().Wait(t.Context(), (*topology.Map).Formed)
 	if err != nil {
 		t.Fatal(err)
 	}

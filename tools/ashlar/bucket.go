@@ -138,8 +138,8 @@ func bucketCompressionCommand() *cobra.Command {
 		Long: `Show or set whether a bucket compresses its objects, and what that saves.
 
 It is off by default, because stored lengths reveal how well the content compresses, also with
-encryption. Once it has been on, a downgrade to version 4 is impossible. Gateways apply a change
-within two seconds. Existing objects stay as they are until a plan converts them: see ashlar plan.
+encryption. Gateways apply a change within two seconds. Existing objects stay as they are until a
+plan converts them: see ashlar plan.
 
 The printed sizes are those of all versions, without parity and without the parts of open uploads.`,
 		Args: oneOrTwoArgs("want a bucket, and on or off to change it"),

@@ -52,7 +52,6 @@ what through which gateway. Lifecycle rules appear as the actor s3.amazonaws.com
 from another site as the operation PutReplica.
 
 Changes are recorded from --start, or from the first read without those four flags, until --stop.
-Upgrade all gateways first: a version 1 gateway rejects writes to a bucket that records changes.
 
 Reading needs ashlar:GetBucketChanges, which shows all object keys. A read is rejected if a policy
 denies you the listing of its prefix. A Deny of reading an object hides only that object's metadata,

@@ -23,7 +23,7 @@ func classCommand() *cobra.Command {
 
 The default medium is any. Codes and sizes that are not given are those of STANDARD, except that
 --small-max follows the medium: normally 128KiB on SSDs and 1MiB on hard disks. A class cannot be
-deleted, and versions 1 and 2 cannot run a cluster in which you have created one.
+deleted.
 
 NAME has up to 32 capital letters, digits and underscores, and begins with a letter. Some S3 clients
 accept only Amazon's names, such as STANDARD_IA. Each class, and each separate medium for small

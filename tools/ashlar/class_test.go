@@ -7,15 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-
 	"ashlar"
 	quorum "ashlar/placement"
 	placement "ashlar/placement/client"
 	"ashlar/placement/health"
 	"ashlar/placement/topology"
-	"ashlar/placement/wire"
 	"ashlar/tools/internal/cli/exit"
 )
 
@@ -75,7 +71,7 @@ func runSteps(t *testing.T, member string, steps []commandStep) {
 			if code == s.code && strings.Contains(strings.Join(strings.Fields(out), " "), s.says) {
 				break
 			}
-			if lags := strings.Contains(s.args, "list") || s.args == "status" || strings.Contains(out, "g9"); !lags || time.Now().After(end) {
+			if lags := strings.Contains(s.args, "list") || s.args == "status"; !lags || time.Now().After(end) {
 				t.Fatalf("ashlar %s: exit code %d, want %d and %q:\n%s", s.args, code, s.code, s.says, out)
 			}
 		}
@@ -84,22 +80,7 @@ func runSteps(t *testing.T, member string, steps []commandStep) {
 
 func TestCommandsThatChangeTheCluster(t *testing.T) {
 	member := oneMember(t)
-	t.Run("older gateway", func(t *testing.T) {
-		conn, err := grpc.NewClient(member, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy())
-		if err != nil {
-			t.Fatal(err)
-		}
-		stream, err := wire.NewPlacementClient(conn).Watch(t.Context(), &wire.WatchRequest{Service: &wire.Service{Role: "gateway", Name: "g9"}})
-		if err == nil {
-			_, err = stream.Recv()
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		runSteps(t, member, []commandStep{{"class set STANDARD --code 8+4", exit.Rejected, "gateway g9 runs an older release"}})
-		conn.Close()
-		runSteps(t, member, []commandStep{{"class set STANDARD --code 2+2", 0, "get 2+2"}})
-	})
+	runSteps(t, member, []commandStep{{"class set STANDARD --code 2+2", 0, "get 2+2"}})
 	t.Run("class", func(t *testing.T) {
 		runSteps(t, member, []commandStep{
 			{"class list", 0, "STANDARD any 2+2 16MiB 1+2 on any, up to 1MiB"},

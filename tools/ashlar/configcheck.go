@@ -100,7 +100,7 @@ func printUpgradeSteps(cmd *cobra.Command, volume container.Findings) {
 	if err == nil && status.FeatureLevel != 0 {
 		store.Status = &status
 	}
-	switch older := status.FeatureLevel >= topology.Level4 && status.FeatureLevel < topology.Level7; { // a new cluster begins lower
+	switch older := store.Status != nil && status.FeatureLevel < topology.Level7; {
 	case older || volume.OfVersion6:
 	case store.Status == nil && !container.Inside():
 		fmt.Fprintln(cmd.OutOrStdout(), "The cluster did not report its version. If that is 6 or earlier, CHANGELOG.md has further upgrade steps.")

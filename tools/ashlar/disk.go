@@ -109,7 +109,7 @@ func withHealth(rows []diskRow, reports []health.Disk, stateIfAbsent string) []d
 			i = len(rows)
 			rows = append(rows, diskRow{Slot: d.Drive.Slot, Serial: d.Drive.Serial, Bytes: int64(d.Bytes), State: stateIfAbsent, Disk: d.Name})
 		}
-		rows[i].Health = cmp.Or(d.State, d.Code, "healthy") // a leader of version 5 reports no state
+		rows[i].Health = cmp.Or(d.State, d.Code, "healthy")
 		rows[i].Why = cmp.Or(d.Why, d.Code, rows[i].Why)
 	}
 	return rows

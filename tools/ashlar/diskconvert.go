@@ -16,8 +16,7 @@ func diskConvertCommand() *cobra.Command {
 
 Up to version 5, that file was created sparse and as long as the disk's
 capacity. This command replaces it with a packed file, which any backup program
-can copy. Version 5 cannot read a packed file, so run this command with --sparse
-before a downgrade.
+can copy.
 
 Stop the daemon or the container first. The file system needs free space for a
 copy of the content. If the command is interrupted, the disk is unchanged.`,
@@ -26,6 +25,6 @@ copy of the content. If the command is interrupted, the disk is unchanged.`,
 			return exit.ByKind(drives.Convert(cmd.Context(), cmd.OutOrStdout(), args[0], sparse))
 		},
 	}
-	cmd.Flags().BoolVar(&sparse, "sparse", false, "write a sparse file, which version 5 can read")
+	cmd.Flags().BoolVar(&sparse, "sparse", false, "write a sparse file instead")
 	return cmd
 }

@@ -43,7 +43,6 @@ The first search creates the bucket's index and waits for it. The index is kept 
 It takes two metadata rows for each object, and one more for each tag, metadata item and class
 other than STANDARD. Writes do not wait for it. It is rebuilt after a restore or a recovery, or if
 it lags by a day or 10,000,000 changes.
-Upgrade all gateways first: a version 1 gateway rejects writes to an indexed bucket.
 
 If a search has conditions on tags, metadata or a class other than STANDARD, the one with the fewest
 matches decides its cost. But it scans all versions under the prefix if a NAME without a value matches

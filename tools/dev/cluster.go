@@ -166,7 +166,7 @@ func (c *Cluster) start(ctx, run context.Context, st *state, p *progress) error 
 	if err := c.bringUp(ctx); err != nil {
 		return err
 	}
-	if _, err := c.place.Wait(ctx, c.cfg.usable); err != nil {
+	if _, err := c.place.Wait(ctx, writable); err != nil {
 		return fmt.Errorf("the cluster did not form: %w", err)
 	}
 	p.hosts(c.specs)
@@ -186,11 +186,6 @@ func (c *Cluster) start(ctx, run context.Context, st *state, p *progress) error 
 // writable reports whether the cluster is formed and every metadata shard accepts writes.
 func writable(m *topology.Map) bool {
 	return m.Formed() && !slices.ContainsFunc(m.Shards, func(s topology.Shard) bool { return s.Starting })
-}
-
-// usable also waits for the feature level without which the first buckets would not be compressed.
-func (c *Config) usable(m *topology.Map) bool {
-	return writable(m) && (!c.Compress || m.Supports(topology.Level5))
 }
 
 // openDoors opens the listeners of the gateway.

@@ -95,7 +95,7 @@ func (p *Processes) start(ctx, run context.Context, opt Options, out *progress) 
 	if err := out.placement(ctx, p.place); err != nil {
 		return fmt.Errorf("%w; see %s", err, filepath.Join(p.cfg.Dir, "log"))
 	}
-	if _, err := p.place.Wait(ctx, func(m *topology.Map) bool { return p.cfg.usable(m) && allUp(m, p.specs) }); err != nil {
+	if _, err := p.place.Wait(ctx, func(m *topology.Map) bool { return writable(m) && allUp(m, p.specs) }); err != nil {
 		return fmt.Errorf("not all hosts came up; see %s: %w", filepath.Join(p.cfg.Dir, "log"), err)
 	}
 	out.hosts(p.specs)

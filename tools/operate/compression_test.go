@@ -13,7 +13,7 @@ import (
 )
 
 func TestBucketCompression(t *testing.T) {
-	m := &topology.Map{Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1), Level: topology.Level4}
+	m := &topology.Map{Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1), Level: topology.Level6}
 	c := &Cluster{Maps: func() *topology.Map { return m }, Meta: metatest.NewModel(), RecordFormats: func(_ context.Context, f topology.StoredFormats) error {
 		m.Stored |= f
 		return nil
@@ -23,12 +23,9 @@ func TestBucketCompression(t *testing.T) {
 	if err := s.CreateBucket(t.Context(), "me", "logs", ""); err != nil {
 		t.Fatal(err)
 	}
-	for word, kind := range map[string]ashlar.Kind{"on": ashlar.Unavailable, "zstd": ashlar.Invalid} {
-		if _, err := Do(t.Context(), c, BucketCompression, []string{"logs", word}); !ashlar.Is(err, kind) || m.Stored != 0 {
-			t.Errorf("%q at level 4: %v, and the map has %q", word, err, m.Stored)
-		}
+	if _, err := Do(t.Context(), c, BucketCompression, []string{"logs", "zstd"}); !ashlar.Is(err, ashlar.Invalid) || m.Stored != 0 {
+		t.Errorf("an unknown word: %v, and the map has %q", err, m.Stored)
 	}
-	m.Level = topology.Level5
 	for _, step := range []struct {
 		args        string
 		on, changed bool

@@ -2,7 +2,6 @@ package operate
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/trash"
 	"ashlar/placement/health"
-	"ashlar/placement/topology"
 )
 
 // GarbageEmpty is the question that frees the trash before its grace has ended.
@@ -33,9 +31,6 @@ type Emptied struct {
 // empty makes what is in the trash now due, and waits a while for the hosts to free it.
 func (c *Cluster) empty(ctx context.Context) (*Emptied, error) {
 	m := c.Maps()
-	if !m.Supports(topology.Level4) {
-		return nil, ashlar.E(GarbageEmpty, "", ashlar.Denied, errors.New("a service runs an older release: upgrade those that `ashlar status` names, or wait for trash-grace"))
-	}
 	began, e := time.Now(), &Emptied{}
 	removing := meta.Bind(c.Meta, meta.Options{Removal: true}) // the command must work on a full state volume
 	due := make([]time.Time, len(m.Shards))

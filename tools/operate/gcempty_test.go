@@ -23,7 +23,7 @@ func (acceptsDeletes) DeleteStripes(context.Context, ashlar.BucketID, string, []
 
 func TestEmptyFreesWhatIsInTheTrashNow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &topology.Map{Shards: make([]topology.Shard, 2), Level: topology.Level3}
+		m := &topology.Map{Shards: make([]topology.Shard, 2), Level: topology.Level6}
 		c := &Cluster{Maps: func() *topology.Map { return m }, Meta: metatest.NewModel()}
 		drop := func(at time.Time) {
 			put, err := trash.Row(trash.Entry{Key: "k", Extents: []ashlar.Extent{{Bytes: 7}}, Dropped: at})
@@ -36,10 +36,6 @@ func TestEmptyFreesWhatIsInTheTrashNow(t *testing.T) {
 		}
 		drop(time.Now())
 		drop(time.Unix(0, math.MaxInt64)) // as the journal's guard, which is never due
-		if _, err := c.empty(t.Context()); !ashlar.Is(err, ashlar.Denied) {
-			t.Errorf("with an older release: %v", err)
-		}
-		m.Level = topology.Level4
 		if e, err := c.empty(t.Context()); err != nil || *e != (Emptied{Rows: 1, Bytes: 7}) {
 			t.Errorf("without a worker: %+v, %v", e, err)
 		}

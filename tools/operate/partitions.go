@@ -63,14 +63,6 @@ func (c *Cluster) partitions(ctx context.Context, bucket string, change []string
 	return out, nil
 }
 
-// InProgress returns the splits and moves, also from a response of version 3.
-func (p *Partitions) InProgress() []*store.Relocation {
-	if len(p.Relocations) == 0 && p.Relocation != nil {
-		return []*store.Relocation{p.Relocation}
-	}
-	return p.Relocations
-}
-
 // Render prints it for people.
 func (p *Partitions) Render(w io.Writer) error {
 	t := ui.NewTable(w)
@@ -92,7 +84,7 @@ func (p *Partitions) Render(w io.Writer) error {
 	if p.Merged > 0 {
 		t.Line("Empty partitions merged so far: %d.", p.Merged)
 	}
-	for _, r := range p.InProgress() {
+	for _, r := range p.Relocations {
 		switch {
 		case r.Into != nil:
 			t.Line("An empty partition is being merged into partition %d: %s.", *r.Into, r.Phase)

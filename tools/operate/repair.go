@@ -220,7 +220,6 @@ func (r *Repairs) renderCount(w *ui.Table, c *wire.Count) {
 	countLine(w, c.Young, "stripes lacked pieces and were too young to be checked")
 	countLine(w, c.Displaced, "pieces are not on their own disk yet, and are being moved there")
 	namesLine(w, c.Silent, "hosts that did not respond, so their disks count as missing")
-	namesLine(w, c.Old, "hosts of an older version; stripes that are on such hosts alone were not seen")
 	if len(c.Objects) == 0 {
 		return
 	}

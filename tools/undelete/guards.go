@@ -56,7 +56,7 @@ func (r *restore) readSettings(ctx context.Context, now time.Time) error {
 		return err
 	}
 	if h.Get(s3.IfVersioned) == "" {
-		g.object("the cluster is below feature level 5, so an older gateway would destroy null versions if versioning were suspended during the run: complete the upgrade", risk.OlderGateways)
+		g.object("the gateway runs version 4 or older, which would destroy null versions if versioning were suspended during the run: upgrade the cluster", risk.OlderGateways)
 	}
 
 	var lifecycle struct{ Rule []rule }

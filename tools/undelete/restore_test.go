@@ -180,8 +180,8 @@ func TestRestoreGuards(t *testing.T) {
 		s.must(s.store.SetVersioning(s.t.Context(), "bucket", store.VersioningEnabled))
 
 		current := s.gateway
-		s.gateway.Handler = olderCluster(s)
-		s.wantRejected(o, "below feature level 5")
+		s.gateway.Handler = olderGateway(current.Handler)
+		s.wantRejected(o, "version 4 or older")
 		s.wantRisks(o, risk.OlderGateways)
 		s.gateway = current
 

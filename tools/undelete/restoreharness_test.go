@@ -3,7 +3,9 @@ package undelete
 import (
 	"context"
 	"io"
+	"maps"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"strings"
 	"sync/atomic"
@@ -16,6 +18,7 @@ import (
 	"ashlar/s3gw"
 	"ashlar/s3gw/changes"
 	"ashlar/s3gw/iam"
+	"ashlar/s3gw/s3"
 	"ashlar/s3gw/store"
 	"ashlar/tools/feed"
 	"ashlar/tools/signed"
@@ -46,12 +49,16 @@ func newGateway(t *testing.T, shards int) (*store.Store, *s3gw.Server) {
 		Capacity: func(context.Context) (used, total uint64, err error) { return 0, 1 << 40, nil }})
 }
 
-// olderCluster returns a gateway of the site, in a cluster that still has one of an older release.
-func olderCluster(s *site) http.Handler {
-	accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: rootKeys.AccessKey, SecretKey: rootKeys.SecretKey}, nil)
-	s.must(err)
-	maps := func() *topology.Map { return &topology.Map{Level: topology.Level4} }
-	return s3gw.New(s3gw.Options{Backend: s.store, Credentials: accounts, Region: rootKeys.Region, Maps: maps}).Handler()
+// olderGateway ignores the condition on versioning, as version 4 does.
+func olderGateway(current http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		response := httptest.NewRecorder()
+		current.ServeHTTP(response, r)
+		maps.Copy(w.Header(), response.Header())
+		w.Header().Del(s3.IfVersioned)
+		w.WriteHeader(response.Code)
+		_, _ = response.Body.WriteTo(w)
+	})
 }
 
 func onSite(t *testing.T, test func(*site)) {

@@ -384,7 +384,6 @@ func TestAnOperatorAbandonsOnlyWhatWasShown(t *testing.T) {
 		"the end of a wait":           {edit: func(m *topology.Map) { m.Shards[1].Blind = true }, seen: true, further: true},
 		"a recovery":                  {horizon: true, edit: func(m *topology.Map) { m.Shards[1].Blind = true }, further: true},
 		"a recovery from one replica": {horizon: true, edit: func(m *topology.Map) { m.Shards[1].Survivor = 1 }, further: true},
-		"a recovery with version 4":   {horizon: true, edit: func(m *topology.Map) { m.Level = topology.Level4 }, further: true},
 	} {
 		withJournal(t, 1, 3, func(r *rig) {
 			seen := journal.Mark{Session: r.session() + 100, Index: 7}

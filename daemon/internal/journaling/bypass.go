@@ -48,16 +48,15 @@ func (r *bypassRetry) begin(epoch ashlar.Epoch) bool {
 func (s *session) prepareBypass(ctx context.Context, since time.Time) bool {
 	inTime := s.deleteWitness(ctx)
 	err := s.writeBypass(ctx)
-	expected := s.w.cfg.Maps().Supports(topology.Level6) // by a recovery
 	overdue := time.Since(since) >= bypassWait
-	if !inTime { // a slow disk may keep the witness, and an older release's recovery ignores the marker
-		return err == nil && expected || overdue
+	if !inTime { // a slow disk may keep the witness
+		return err == nil || overdue
 	}
-	// Waiting does not help if a disk rejects the marker as Full: its reserve is lost, or its release is older.
+	// Waiting does not help if a disk rejects the marker as Full: its reserve is lost.
 	if err == nil || ashlar.Is(err, ashlar.Full) {
 		return true
 	}
-	return !expected || overdue || s.witnessIsGone(ctx)
+	return overdue || s.witnessIsGone(ctx)
 }
 
 // writeBypass writes the marker for the next record.

@@ -34,23 +34,20 @@ func TestWhenDeletesMayBypassTheJournal(t *testing.T) {
 	}
 	failing := func(call string) func(*rig) { return func(r *rig) { r.fail(call, errFull) } }
 	for name, c := range map[string]struct {
-		level topology.Level
 		edit  func(*rig)
 		waits bool // if the marker fails, but not as Full
 	}{
-		"no disk has the witness":    {topology.Level6, func(*rig) {}, false},
-		"the witness stays":          {topology.Level6, failing("delete witness"), true},
-		"a disk does not respond":    {topology.Level6, failing("has"), true},
-		"a copy is on another disk":  {topology.Level6, leaveCopy, true},
-		"a disk is offline":          {topology.Level6, diskIs(topology.DiskFailed), true},
-		"a disk is marked out":       {topology.Level6, diskIs(topology.DiskOut), true},
-		"a host of an older release": {topology.Level5, failing("delete witness"), false},
+		"no disk has the witness":   {func(*rig) {}, false},
+		"the witness stays":         {failing("delete witness"), true},
+		"a disk does not respond":   {failing("has"), true},
+		"a copy is on another disk": {leaveCopy, true},
+		"a disk is offline":         {diskIs(topology.DiskFailed), true},
+		"a disk is marked out":      {diskIs(topology.DiskOut), true},
 	} {
 		for _, markerErr := range []error{nil, errFull, errFault} {
 			for _, heals := range []bool{false, true} {
 				t.Run(fmt.Sprint(name, ", ", markerErr, ", ", heals), func(t *testing.T) {
 					withJournal(t, 1, 1, func(r *rig) {
-						r.editMap(func(m *topology.Map) { m.Level = c.level })
 						pending := r.head().last().End
 						r.fail("write changes", errFull)
 						c.edit(r)
@@ -85,27 +82,24 @@ func TestWhenDeletesMayBypassTheJournal(t *testing.T) {
 }
 
 func TestDeletesContinueWhileTheDeletionOfTheWitnessHangs(t *testing.T) {
-	for _, level := range []topology.Level{topology.Level5, topology.Level6} {
-		for _, markerErr := range []error{nil, errFull, errFault} {
-			t.Run(fmt.Sprint(level, ", ", markerErr), func(t *testing.T) {
-				withJournal(t, 1, 1, func(r *rig) {
-					r.editMap(func(m *topology.Map) { m.Level = level })
-					r.fail("write changes", errFull)
-					r.inject("write bypass", func(context.Context, call) error { return markerErr })
-					release := r.hold("delete witness")
-					defer release()
-					r.change("a")
-					sleep(callMax + sec)
-					if level < topology.Level6 || markerErr != nil {
-						sleep(bypassWait - callMax - 2*sec)
-						r.wantMode(replica.JournalOn)
-						sleep(callMax)
-					}
-					r.wantMode(replica.JournalFull)
-					r.remove("first")
-				})
+	for _, markerErr := range []error{nil, errFull, errFault} {
+		t.Run(fmt.Sprint(markerErr), func(t *testing.T) {
+			withJournal(t, 1, 1, func(r *rig) {
+				r.fail("write changes", errFull)
+				r.inject("write bypass", func(context.Context, call) error { return markerErr })
+				release := r.hold("delete witness")
+				defer release()
+				r.change("a")
+				sleep(callMax + sec)
+				if markerErr != nil {
+					sleep(bypassWait - callMax - 2*sec)
+					r.wantMode(replica.JournalOn)
+					sleep(callMax)
+				}
+				r.wantMode(replica.JournalFull)
+				r.remove("first")
 			})
-		}
+		})
 	}
 }
 

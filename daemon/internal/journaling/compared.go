@@ -42,7 +42,7 @@ func hasRow(ctx context.Context, store meta.Store, want meta.Put) (bool, error) 
 // publish writes the host's row. It reads that first each time, because a recovery can lose it.
 func (in *inspection) publish(ctx context.Context, m *topology.Map) error {
 	host := m.Host(in.cfg.Self)
-	if host == nil || host.State != topology.HostUp || !m.Supports(topology.Level5) {
+	if host == nil || host.State != topology.HostUp {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, compareCall)
@@ -59,10 +59,9 @@ func (in *inspection) publish(ctx context.Context, m *topology.Map) error {
 }
 
 // Compared fails unless every online host has compared all disks that the map shows readable on it.
-// It never fails while a service runs a release before version 5, which compares nothing.
 func Compared(ctx context.Context, store meta.Store, m *topology.Map) error {
 	for _, host := range m.Hosts {
-		if host.State != topology.HostUp || !m.Supports(topology.Level5) {
+		if host.State != topology.HostUp {
 			continue
 		}
 		if has, err := hasRow(ctx, store, comparedRow(m, &host)); err != nil {

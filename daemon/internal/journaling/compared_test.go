@@ -29,9 +29,8 @@ func TestAPartThatReturnsIsNotComparedYet(t *testing.T) {
 		"a read-only disk": {func(m *topology.Map) { m.Disks[1].LastResort = true }, false},
 		"the host":         {func(m *topology.Map) { m.Hosts[0].Since = time.Now() }, false},
 		"still offline":    {func(m *topology.Map) { m.Hosts[0].State = topology.HostDown }, true},
-		"older release":    {func(m *topology.Map) { m.Hosts[0].Since, m.Level = time.Now(), topology.Level4 }, true},
 	} {
-		m := &topology.Map{Level: topology.Level5, Hosts: []topology.Host{{ID: 1}}, Disks: []topology.Disk{{Host: 1}, {Host: 1, State: topology.DiskFailed}}}
+		m := &topology.Map{Level: topology.Level6, Hosts: []topology.Host{{ID: 1}}, Disks: []topology.Disk{{Host: 1}, {Host: 1, State: topology.DiskFailed}}}
 		store := oneRow{Put: comparedRow(m, &m.Hosts[0])}
 		test.change(m)
 		if err := Compared(t.Context(), store, m); (err == nil) != test.compared {

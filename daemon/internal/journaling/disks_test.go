@@ -62,7 +62,7 @@ func diskID(n int) ashlar.DiskID { return ashlar.DiskID{0xd1, byte(n + 1)} }
 
 func newCluster(t *testing.T) *cluster {
 	m := &topology.Map{
-		Cluster: ashlar.ClusterID{7}, Epoch: 1, Level: topology.Level5, Shards: make([]topology.Shard, 2),
+		Cluster: ashlar.ClusterID{7}, Epoch: 1, Level: topology.Level6, Shards: make([]topology.Shard, 2),
 		Settings: topology.Settings{Large: ashlar.Code{K: 2, M: 2}, Small: ashlar.Code{K: 1, M: 2}, StripeBytes: 32 * ashlar.KiB, GroupBits: 6},
 		Groups:   slices.Repeat([]topology.Group{{Disks: []topology.DiskNum{0, 1, 2, 3}}}, 1<<6),
 	}
@@ -72,7 +72,7 @@ func newCluster(t *testing.T) *cluster {
 	}
 	for n := range c.pieces {
 		c.pieces[n] = map[wire.PieceID]wire.Piece{}
-		m.Hosts = append(m.Hosts, topology.Host{ID: ashlar.HostID(n + 1), Name: fmt.Sprint("h", n), Level: topology.Level5})
+		m.Hosts = append(m.Hosts, topology.Host{ID: ashlar.HostID(n + 1), Name: fmt.Sprint("h", n), Level: topology.Level6})
 		m.Disks = append(m.Disks, topology.Disk{ID: diskID(n), Host: ashlar.HostID(n + 1), Name: fmt.Sprint("d", n)})
 	}
 	return c

@@ -131,7 +131,4 @@
 //     tools/internal/recovery then joins the two.
 //  4. It records in shard 0 what it has compared (compared.go). The orphan search waits for all online
 //     hosts, because a stripe without a row may be an object of the forgotten history.
-//
-// A leader of version 4 ignores the row that stops a shard. No journal begins while a host runs a
-// release that would take its stripes for orphans (peers.go).
 package journaling

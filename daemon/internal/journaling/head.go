@@ -29,7 +29,7 @@ type head struct {
 	Run ashlar.ID `json:"run"`
 	// Root is the first session after that restore, or after an operator last overrode the journal.
 	Root uint64 `json:"root"`
-	// Restores is the number of restore markers that the history knows (restores.go). Version 4 drops it.
+	// Restores is the number of restore markers that the history knows (restores.go). Version 4 stored none.
 	Restores uint32 `json:"restores,omitempty"`
 	// Overridden is the shard's Overridden in the cluster map, as of the beginning of the newest session.
 	Overridden ashlar.Epoch `json:"overridden,omitempty"`
@@ -43,9 +43,9 @@ type head struct {
 	// Checkpoint is nil until there is one. Map is only for shard 0.
 	Checkpoint *extent `json:"checkpoint"`
 	Map        *extent `json:"map"`
-	// Holders are the disks on which the first stripe of Checkpoint was last seen (drained.go). Version 4 drops them.
+	// Holders are the disks on which the first stripe of Checkpoint was last seen (drained.go). Version 4 stored none.
 	Holders []ashlar.DiskID `json:"holders,omitempty"`
-	// MapMark is the mark of the cluster map in Map (savedmap.go). Version 4 drops it.
+	// MapMark is the mark of the cluster map in Map (savedmap.go). Version 4 stored none.
 	MapMark topology.Mark `json:"map_mark,omitzero"`
 	// NamesKey is the id of the key with which the checkpoint and all changes after it are encrypted (names.go).
 	// It is zero if some are not. Version 6 drops it.

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/daemon/internal/loop"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
 	"ashlar/daemon/meta/replica"
@@ -243,11 +242,16 @@ func (s *session) begin(ctx context.Context) error {
 			old = nil
 		}
 	}
-	if err == nil && old == nil {
-		err = s.awaitPeers(ctx)
-	}
 	if err != nil {
 		return err
+	}
+	if old == nil {
+		s.l.update(func() {
+			if s.l.since.IsZero() { // an attempt that has failed is lag, so that the status names its cause
+				s.l.since = time.Now()
+			}
+			s.l.status = health.Journal{State: health.JournalStarting}
+		})
 	}
 
 	// Choose the number. It leaves out those that the comparison searches for a successor of the last session.
@@ -316,7 +320,6 @@ func (s *session) begin(ctx context.Context) error {
 	}
 	s.head.Changes = slices.Concat(s.head.Changes, s.successors, []span{{Session: s.id, Code: s.layout.copies}})
 	s.l.update(func() { s.l.unusable, s.l.claimed = !s.head.usable(), true })
-	loop.Wake(s.w.peers.wake)
 	return nil
 }
 
@@ -325,7 +328,7 @@ func (s *session) begin(ctx context.Context) error {
 func (s *session) horizon() (*journal.Horizon, error) {
 	seen, err := s.l.Horizon()
 	sh := s.shard()
-	if seen == nil || sh.Blind || sh.Survivor != 0 || !s.w.cfg.Maps().Supports(topology.Level5) { // version 4 drops Blind
+	if seen == nil || sh.Blind || sh.Survivor != 0 {
 		return seen, err
 	}
 	return nil, s.l.DropHorizon()

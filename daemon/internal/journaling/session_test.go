@@ -396,23 +396,6 @@ func TestTheJournalWaitsForItsShardInTheMap(t *testing.T) {
 	}
 }
 
-func TestNoJournalBeginsBesideAnOlderRelease(t *testing.T) {
-	withRig(t, 1, 1, func(r *rig) {
-		r.editMap(func(m *topology.Map) { m.Hosts[2].Level = topology.Level2 })
-		r.start()
-		r.put("a", "1")
-		sleep(time.Minute)
-		r.wantAt("write")
-		r.wantStatus(health.Journal{State: health.JournalWaiting, Error: "h2 runs an older release"})
-		r.wantFreeable("a", "a")
-		release := r.hold("write changes")
-		r.editMap(func(m *topology.Map) { m.Hosts[2].Level = topology.Level5 })
-		r.wantMode(replica.JournalOn)
-		release()
-		r.wantRecovery()
-	})
-}
-
 func TestOnlyCurrentLeadersInTheMapAreReported(t *testing.T) {
 	for name, end := range map[string]func(*rig){
 		"the term ends": func(r *rig) { r.must(r.host.Close(r.Context())) },
@@ -480,18 +463,6 @@ func TestAnotherHistoryIsReportedWhileAWriteHangs(t *testing.T) {
 		r.change("a")
 		r.must(r.commit(meta.Txn{Puts: []meta.Put{journal.ForkRow()}}))
 		r.wantStatus(health.Journal{State: health.JournalNewer})
-	})
-}
-
-func TestANewLeaderRemovesAGuardThatNoHostNeeds(t *testing.T) {
-	withJournal(t, 0, 3, func(r *rig) {
-		guard, err := guardRow()
-		r.must(err)
-		r.must(r.commit(meta.Txn{Puts: []meta.Put{guard}}))
-		r.restart()
-		if _, err := r.host.Get(r.Context(), 0, guard.Key); !ashlar.Is(err, ashlar.NotFound) {
-			r.Errorf("the guard is left: %v", err)
-		}
 	})
 }
 

@@ -136,7 +136,7 @@ func (v *survey) listingOf(m *topology.Map, host ashlar.HostID, responds map[ash
 // page lists the next pieces of a host's disks.
 func (v *survey) page(ctx context.Context, id ashlar.HostID, l *listing) error {
 	lists, err := peer.Call(ctx, v.cfg.Counters, id, callMax, wire.Counter.ListPieces, wire.ListRequest{From: l.from, Max: surveyPage})
-	if err != nil && !ashlar.Is(err, ashlar.Invalid) { // version 1 lists nothing, and has no journal
+	if err != nil {
 		return err
 	}
 	var wg sync.WaitGroup

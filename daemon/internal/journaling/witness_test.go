@@ -90,7 +90,7 @@ func TestFullDisksAcceptDeletesWithoutTheWitness(t *testing.T) {
 
 func TestDeletesWaitForASlowDiskWithTheWitness(t *testing.T) {
 	withJournal(t, 1, 1, func(r *rig) {
-		r.editMap(func(m *topology.Map) { m.Level = topology.Level5 }) // at level 6 the marker ends the wait
+		r.fail("write bypass", errFull) // a marker would end the wait
 		r.fail("write changes", errFull)
 		release := r.hold("delete witness")
 		r.change("a")

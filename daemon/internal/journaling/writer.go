@@ -74,7 +74,6 @@ type Writer struct {
 	changes, bulk *buffer.Share
 	checkpoints   chan struct{} // one token for each that is being written
 	begun         chan struct{} // of capacity 1: there is a new leader
-	peers         peers
 	survey        *survey
 	inspected     sync.Map // the onlinePeriod in which each disk of this host was last listed (inspect.go)
 	compared      sync.Map // and the one in which it was last compared with the shards
@@ -117,7 +116,6 @@ func New(cfg Config) *Writer {
 		cfg: cfg, changes: cfg.Pool.Share(memoryBytes), bulk: cfg.Pool.Share(memoryBytes),
 		survey:      newSurvey(&cfg),
 		checkpoints: make(chan struct{}, checkpointsMax), begun: make(chan struct{}, 1),
-		peers: peers{wake: make(chan struct{}, 1), changed: make(chan struct{})},
 	}
 }
 
@@ -150,13 +148,15 @@ func (w *Writer) listed() []*leader {
 func (w *Writer) Run(ctx context.Context, local meta.Store) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { w.watchPeers(ctx) })
 	wg.Go(func() { w.inspect(ctx) })
 	for range loop.Receive(ctx, w.begun) {
 		for _, l := range w.led() {
 			if !l.started {
 				l.started = true
 				wg.Go(func() { w.lead(ctx, local, l) })
+				if l.Shard() == 0 {
+					wg.Go(func() { w.removeGuard(ctx, l) })
+				}
 			}
 		}
 	}
@@ -216,7 +216,7 @@ func (w *Writer) Status() map[ashlar.ShardID]health.Journal {
 	for _, l := range w.listed() {
 		l.update(func() {
 			st := l.status
-			if !l.since.IsZero() && st.State != health.JournalWaiting {
+			if !l.since.IsZero() {
 				st.Lag = time.Since(l.since)
 			}
 			if st.Lag > health.JournalLagMax {
@@ -242,4 +242,10 @@ func (w *Writer) Flush(ctx context.Context) {
 		wg.Go(func() { _ = l.Await(ctx, l.Changed()) }) // the next leader writes what is left
 	}
 	wg.Wait()
+}
+
+// writes reports whether a session has begun.
+func (l *leader) writes() (yes bool) {
+	l.update(func() { yes = l.claimed })
+	return yes
 }

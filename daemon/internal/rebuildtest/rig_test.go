@@ -222,8 +222,8 @@ func (r *rig) start() {
 		q.SetUnlimited(true)
 		roll := rollcall.New(rollcall.Config{
 			Dir: "rollcall", FS: vfs.NewMem(), Maps: r.Map, Dial: dial, Missing: q.Take, Untried: q.Untried, TempSpace: r.tempSpace,
-			Shares:   func(context.Context, ashlar.HostID) bool { return true },
-			TrashDue: func(_ context.Context, id ashlar.WriteID) time.Time { return r.trash[id] },
+			SharesRebuilds: true,
+			TrashDue:       func(_ context.Context, id ashlar.WriteID) time.Time { return r.trash[id] },
 		})
 		moves := mover.New(mover.Config{Maps: r.Map, Dial: dial, Memory: memory, Missing: q.Take, Waits: q.Waits, TempSpace: r.tempSpace})
 		for n, d := range m.Disks {

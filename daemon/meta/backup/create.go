@@ -161,7 +161,7 @@ func (t *taking) pin(ctx context.Context, shard ashlar.ShardID) error {
 	for try := 1; ; try++ {
 		reply, err := t.call(ctx, t.at[shard], wire.BackupRequest{Shard: shard, Step: wire.BackupPin})
 		t.index[shard] = reply.Index
-		if err != nil || !t.m.Supports(topology.Level4) || !t.pinFollowers(ctx, shard) || try == pinTries {
+		if err != nil || !t.pinFollowers(ctx, shard) || try == pinTries {
 			return err
 		}
 	}

@@ -49,7 +49,7 @@ func newThreeHosts(t *testing.T, shards int) *threeHosts {
 	_, info, _ := image(t)
 	c := &threeHosts{t: t, m: info.Map, frozen: map[holder]bool{}, pinned: map[holder]bool{}, calls: map[wire.BackupStep]int{}}
 	c.before = func(holder, wire.BackupRequest, *wire.BackupReply) error { return nil }
-	c.m.Level, c.m.NextHost, c.m.Shards = topology.Level4, 4, nil
+	c.m.Level, c.m.NextHost, c.m.Shards = topology.Level6, 4, nil
 	c.m.Hosts = append(c.m.Hosts, topology.Host{ID: 2, Name: "a2", Zone: "a"}, topology.Host{ID: 3, Name: "a3", Zone: "a"})
 	for range shards {
 		c.addShard()
@@ -320,18 +320,15 @@ func (u *failingUpload) Mark(func() ([]byte, error)) (int64, error) { return 0, 
 func (u *failingUpload) Flush() error                               { return u.call() }
 
 func TestEveryFailureOfTheDestinationFailsTheBackup(t *testing.T) {
-	for _, level := range []topology.Level{topology.Level3, topology.Level4} {
-		for u := (&failingUpload{}); u.calls >= u.failing; {
-			*u = failingUpload{failing: u.failing + 1}
-			synctest.Test(t, func(t *testing.T) {
-				c := newThreeHosts(t, 2)
-				c.m.Level = level
-				if _, _, err := ResumeUpload(t.Context(), c.cluster(), u); errors.Is(err, errInjected) != (u.calls >= u.failing) {
-					t.Errorf("level %d, call %d of %d fails: %v", level, u.failing, u.calls, err)
-				}
-				c.wantNothingLeft()
-			})
-		}
+	for u := (&failingUpload{}); u.calls >= u.failing; {
+		*u = failingUpload{failing: u.failing + 1}
+		synctest.Test(t, func(t *testing.T) {
+			c := newThreeHosts(t, 2)
+			if _, _, err := ResumeUpload(t.Context(), c.cluster(), u); errors.Is(err, errInjected) != (u.calls >= u.failing) {
+				t.Errorf("call %d of %d fails: %v", u.failing, u.calls, err)
+			}
+			c.wantNothingLeft()
+		})
 	}
 }
 

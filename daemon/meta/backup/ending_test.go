@@ -66,13 +66,14 @@ func TestTheEndOfABackupWaitsForARenewal(t *testing.T) {
 
 func TestAnExportEndsWithItsFirstFailedWrite(t *testing.T) {
 	c := newThreeHosts(t, 1)
-	backup := &taking{c: c.cluster(), m: c.m, at: []ashlar.HostID{leaderHost}, index: []uint64{pinnedIndex}, followers: make([][]follower, 1)}
+	backup := &taking{c: c.cluster(), m: c.m, token: ashlar.RequestID{1}, at: []ashlar.HostID{leaderHost}, index: []uint64{pinnedIndex}, followers: make([][]follower, 1)}
+	c.pinned[holder{leaderHost, 0}] = true
 	w := newWriter(&failingUpload{failing: 1})
-	_, err := backup.export(t.Context(), shardReader{}, crypter{}, false, func(_ []byte, after shardReader) error {
+	_, err := backup.export(t.Context(), shardReader{}, crypter{}, func(_ []byte, after shardReader) error {
 		_, err := backup.writeFrame(w, make([]byte, w.w.Size()+1), after) // too long for the buffer
 		return err
 	})
-	if !errors.Is(err, errInjected) || len(c.calls) > 0 {
+	if !errors.Is(err, errInjected) || len(c.calls) != 1 || c.calls[wire.BackupExport] != 1 {
 		t.Errorf("%v after the calls %v", err, c.calls)
 	}
 }

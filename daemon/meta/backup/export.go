@@ -82,30 +82,18 @@ func (t *taking) tellHolders(ctx context.Context, req wire.BackupRequest) {
 	wg.Wait()
 }
 
-// write exports the pinned states, and returns the number of rows. While an older release runs, it
-// writes the format that the older release can restore, one shard after the other.
-func (t *taking) write(ctx context.Context, w *writer, info Info) (_ uint64, err error) {
-	version := interleavedVersion(info.Map)
-	interleaved := t.m.Supports(topology.Level4) || version >= formatLevel5
-	if interleaved {
-		err = w.beginVersion(info, version)
-	} else {
-		err = w.begin(info)
-	}
-	if err != nil {
+// write exports the pinned states, and returns the number of rows.
+func (t *taking) write(ctx context.Context, w *writer, info Info) (uint64, error) {
+	if err := w.begin(info, versionFor(info.Map)); err != nil {
 		return 0, err
 	}
-	return t.writeRest(ctx, w, newShardReaders(info.Shards), interleaved)
+	return t.writeRest(ctx, w, newShardReaders(info.Shards))
 }
 
 // writeRest exports the rows that follow those in the stream, and ends it.
-func (t *taking) writeRest(ctx context.Context, w *writer, written []shardReader, interleaved bool) (uint64, error) {
+func (t *taking) writeRest(ctx context.Context, w *writer, written []shardReader) (uint64, error) {
 	g, ctx := errgroup.WithContext(ctx)
-	if interleaved {
-		g.SetLimit(parallelism(t.m))
-	} else {
-		g.SetLimit(1)
-	}
+	g.SetLimit(parallelism(t.m))
 	turn := make(chan struct{}, 1) // a lock; not a mutex, because a write to a remote destination can hold it for long
 	emit := func(frame []byte, after shardReader) error {
 		turn <- struct{}{}
@@ -123,7 +111,7 @@ func (t *taking) writeRest(ctx context.Context, w *writer, written []shardReader
 			continue
 		}
 		g.Go(func() error {
-			n, err := t.export(ctx, written[shard], w.crypter, interleaved, emit)
+			n, err := t.export(ctx, written[shard], w.crypter, emit)
 			if err != nil {
 				return ashlar.E("backup: create", fmt.Sprintf("shard=%d", shard), ashlar.KindOf(err), err)
 			}
@@ -155,18 +143,12 @@ func (t *taking) writeFrame(w *writer, frame []byte, after shardReader) (done []
 }
 
 // export copies the rest of the pinned state of a shard.
-func (t *taking) export(ctx context.Context, written shardReader, c crypter, interleaved bool, emit func(frame []byte, after shardReader) error) (uint64, error) {
+func (t *taking) export(ctx context.Context, written shardReader, c crypter, emit func(frame []byte, after shardReader) error) (uint64, error) {
 	shard, n, rest := written.shard, written.rows, meta.ScanRequest{}
 	if n > 0 {
 		rest.Start = append(written.last, 0)
 	}
 	encode := (&pageEncoder{crypter: c}).frame
-	if !interleaved {
-		encode = func(_ ashlar.ShardID, rows []meta.Row) []byte { return encodeFrame(frameRows, appendRows(nil, rows)) }
-		if err := emit(encodeFrame(frameShard, numbered(shard, t.index[shard])), written); err != nil {
-			return 0, err
-		}
-	}
 	for page, err := range t.pinned(shard).Pages(ctx, rest) {
 		if err == nil && len(page.Rows) > 0 {
 			n += uint64(len(page.Rows))
@@ -198,7 +180,7 @@ func (t *taking) pinned(shard ashlar.ShardID) meta.Scanner {
 		for range (ashlar.Backoff{Min: 50 * time.Millisecond, Max: 5 * time.Second}).Attempts(ctx) {
 			host := hosts[0]
 			reply, err := t.call(ctx, host, wire.BackupRequest{Shard: shard, Step: wire.BackupExport, Start: req.Start})
-			if err == nil && reply.Index != 0 && reply.Index != t.index[shard] { // older releases send none
+			if err == nil && reply.Index != 0 && reply.Index != t.index[shard] {
 				err = ashlar.E("backup", "", ashlar.Stale, fmt.Errorf("host %v has pinned another state: start the backup again", host))
 			}
 			if err == nil {

@@ -54,7 +54,7 @@
 // cut off. A version, type or order that is not known is refused.
 //
 // Version 3 is H M (P | E)* Z: the shards are interleaved, and each ends with its E. Version 4 is
-// the same, for rows that only feature level 5 can read, and version 5 for data disks with hidden names.
+// the same, for rows that Ashlar 4 cannot read, and version 5 for data disks with hidden names.
 //
 // # Encryption
 //
@@ -91,16 +91,12 @@ import (
 const (
 	magic         = "ashlar backup\n"
 	formatVersion = 1
-	// formatMoving has a map in which positions are being filled, or one of format 5. Older
-	// releases would drop that.
-	formatMoving = 2
-	// formatInterleaved is written from feature level 4 on.
+	// formatInterleaved is the first version whose shards are interleaved. Version 2 differs from 1 only in its map.
 	formatInterleaved = 3
-	// formatLevel5 is formatInterleaved with rows, such as those of compressed objects, that version 4
-	// would restore into a cluster that cannot read them.
-	formatLevel5 = 4
-	// formatLevel7 has a map with the key of the names on the data disks, which version 6 would drop.
-	formatLevel7  = 5
+	// formatShared is the newest one that the previous release reads.
+	formatShared = 4
+	// formatNewest has a map with the key of the names on the data disks, which version 6 would drop.
+	formatNewest  = 5
 	frameBytesMax = 64 * ashlar.MiB
 
 	frameHead  = 'H'
@@ -159,26 +155,15 @@ func (w *writer) write(frame []byte) error {
 	return err
 }
 
-func (w *writer) begin(info Info) error {
-	version := byte(formatVersion)
-	if info.Map.Filling() || info.Map.Format() >= topology.FormatClasses {
-		version = formatMoving
+// versionFor returns the lowest version that may hold a cluster's rows.
+func versionFor(m *topology.Map) byte {
+	if m.Stored.LevelMin() >= topology.Level7 || m.NamesKey() != nil {
+		return formatNewest
 	}
-	return w.beginVersion(info, version)
+	return formatShared
 }
 
-// interleavedVersion returns the lowest version with interleaved shards that may hold a cluster's rows.
-func interleavedVersion(m *topology.Map) byte {
-	switch level := m.Stored.GatewayLevelMin(); {
-	case level >= topology.Level7, m.NamesKey() != nil:
-		return formatLevel7
-	case level >= topology.Level5:
-		return formatLevel5
-	}
-	return formatInterleaved
-}
-
-func (w *writer) beginVersion(info Info, version byte) error {
+func (w *writer) begin(info Info, version byte) error {
 	b := append([]byte(magic), version)
 	b = append(b, info.ID[:]...)
 	b = binary.LittleEndian.AppendUint64(b, uint64(info.Created.UnixNano()))
@@ -203,8 +188,6 @@ func (w *writer) beginVersion(info Info, version byte) error {
 	}
 	return w.frame(frameMap, w.crypter.seal(frameMap, m))
 }
-
-func (w *writer) rows(rows []meta.Row) error { return w.frame(frameRows, appendRows(nil, rows)) }
 
 func appendRows(b []byte, rows []meta.Row) []byte {
 	for _, r := range rows {
@@ -356,8 +339,8 @@ func (d *reader) head(unlock Unlock) error {
 		return err
 	}
 	b = b[len(magic):]
-	if d.version = b[0]; d.version < formatVersion || d.version > formatLevel7 {
-		return invalid("a backup of format version %d; this ashlar knows up to %d", b[0], formatLevel7)
+	if d.version = b[0]; d.version < formatVersion || d.version > formatNewest {
+		return invalid("a backup of format version %d; this ashlar knows up to %d", b[0], formatNewest)
 	}
 	copy(d.info.ID[:], b[1:])
 	d.info.Created = time.Unix(0, int64(binary.LittleEndian.Uint64(b[17:]))).UTC()

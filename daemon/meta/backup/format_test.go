@@ -42,7 +42,7 @@ func image(t *testing.T) ([]byte, Info, map[ashlar.ShardID][]meta.Row) {
 			t.Fatal(err)
 		}
 	}
-	check(w.begin(info))
+	check(w.begin(info, formatVersion))
 	for shard := range uint32(2) {
 		head := binary.LittleEndian.AppendUint32(nil, shard)
 		check(w.frame(frameShard, binary.LittleEndian.AppendUint64(head, 77)))
@@ -104,13 +104,12 @@ func TestEveryChangeIsSeen(t *testing.T) {
 	}
 }
 
-// TestBackupDuringAMoveHasVersion2: version 1 would restore it without the previous disks.
-func TestBackupDuringAMoveHasVersion2(t *testing.T) {
+func TestVersion2IsRead(t *testing.T) {
 	_, info, _ := image(t)
 	info.Map.Groups[0].Fills = []topology.Fill{{Since: 4}}
 	var out bytes.Buffer
 	w := newWriter(&out)
-	err := w.begin(info)
+	err := w.begin(info, 2)
 	for shard := range uint32(2) {
 		head := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(nil, shard), 0)
 		err = errors.Join(err, w.frame(frameShard, head), w.frame(frameEnd, head))
@@ -118,20 +117,7 @@ func TestBackupDuringAMoveHasVersion2(t *testing.T) {
 	if err = errors.Join(err, w.end(0)); err != nil {
 		t.Fatal(err)
 	}
-	if version := out.Bytes()[5+len(magic)]; version != 2 {
-		t.Errorf("format version %d", version)
-	}
 	if back, err := Read(&out, Visitor{}); err != nil || !back.Map.Filling() {
 		t.Errorf("%+v, %v", back, err)
-	}
-}
-
-func TestBackupWithAFormerCodeHasVersion2(t *testing.T) {
-	_, info, _ := image(t)
-	info.Map.Tables = []topology.Table{{Former: []topology.Former{{Code: ashlar.Code{K: 2, M: 2}}}}}
-	var out bytes.Buffer
-	w := newWriter(&out)
-	if err := errors.Join(w.begin(info), w.end(0)); err != nil || out.Bytes()[5+len(magic)] != 2 {
-		t.Errorf("%v: % x", err, out.Bytes()[:6+len(magic)])
 	}
 }

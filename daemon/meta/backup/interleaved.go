@@ -100,7 +100,7 @@ func ReadShard(in io.Reader, shard ashlar.ShardID, v Visitor) error {
 // restore writes to all at once. Info.Rows is not used.
 func Join(ctx context.Context, out io.Writer, info Info, shards []io.Reader) error {
 	w := newWriter(out)
-	if err := w.beginVersion(info, interleavedVersion(info.Map)); err != nil {
+	if err := w.begin(info, versionFor(info.Map)); err != nil {
 		return err
 	}
 	var rows uint64

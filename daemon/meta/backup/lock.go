@@ -99,7 +99,7 @@ func (c crypter) open(kind byte, payload []byte) ([]byte, error) {
 
 // unlock reads the K frame, if there is one.
 func (d *reader) unlock(unlock Unlock) error {
-	if b, _ := d.r.Peek(1); d.version < formatLevel7 || !bytes.Equal(b, []byte{frameLock}) { // the next read reports an error
+	if b, _ := d.r.Peek(1); d.version < formatNewest || !bytes.Equal(b, []byte{frameLock}) { // the next read reports an error
 		return nil
 	}
 	b, err := d.want(frameLock, -1)

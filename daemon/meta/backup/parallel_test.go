@@ -64,11 +64,9 @@ func TestVersion3(t *testing.T) {
 	}
 }
 
-// Version 4 of Ashlar reads backups up to version 3.
-func TestBackupOfCompressedBucketsHasVersion4(t *testing.T) {
-	for stored, want := range map[topology.StoredFormats]byte{
-		topology.StoresAccounts | topology.StoresRangeSplits: 3, topology.StoresCompression: 4, topology.StoresMerges: 4, topology.StoresSpreadUsage: 4,
-	} {
+// Version 6 of Ashlar reads backups up to version 4.
+func TestBackupHasTheVersionThatItsRowsNeed(t *testing.T) {
+	for stored, want := range map[topology.StoredFormats]byte{0: 4, topology.StoresCompression: 4, topology.StoresRateLimits: 5} {
 		_, info, _ := image(t)
 		info.Map.Stored = stored
 		var out bytes.Buffer
@@ -109,21 +107,19 @@ func (h paged) Backup(_ context.Context, req wire.BackupRequest) (wire.BackupRep
 
 func TestExportContinuesAfterAFailure(t *testing.T) {
 	for name, c := range map[string]struct {
-		level    topology.Level
 		failure  ashlar.Kind
 		follower uint64
 		version  byte // 0: it fails
 		seconds  int
 	}{
-		"a lost response":          {topology.Level4, ashlar.Unavailable, 6, 3, 11},
-		"a restart":                {topology.Level4, ashlar.Stale, 7, 3, 11},
-		"a follower that is ahead": {topology.Level4, ashlar.Stale, 8, 0, 0},
-		"an older release":         {topology.Level3, ashlar.Unavailable, 7, 1, 21},
+		"a lost response":          {ashlar.Unavailable, 6, 4, 11},
+		"a restart":                {ashlar.Stale, 7, 4, 11},
+		"a follower that is ahead": {ashlar.Stale, 8, 0, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			_, info, _ := image(t)
 			m := info.Map
-			m.Level, m.Hosts = c.level, append(m.Hosts, topology.Host{ID: 2, Name: "a2", Zone: "a", State: topology.HostUp})
+			m.Hosts = append(m.Hosts, topology.Host{ID: 2, Name: "a2", Zone: "a", State: topology.HostUp})
 			m.NextHost, m.NextReplica = 3, 5
 			for i := range m.Shards {
 				m.Shards[i].Replicas = append(m.Shards[i].Replicas, topology.Replica{ID: ashlar.ReplicaID(3 + i), Host: 2})
@@ -200,7 +196,7 @@ func TestAReplacedBackupReachesNoShard(t *testing.T) {
 	}, func() (io.ReadCloser, error) {
 		info.ID = ashlar.NewID()
 		stream := &bytes.Buffer{}
-		return io.NopCloser(stream), Write(stream, info, func(ashlar.ShardID, func(meta.Row) error) error { return nil })
+		return io.NopCloser(stream), writeVersion1(stream, info, func(ashlar.ShardID, func(meta.Row) error) error { return nil })
 	}, nil)
 	if ctx.Err() != nil || !ashlar.Is(err, ashlar.Corrupt) {
 		t.Errorf("a shard was called: %v; %v", ctx.Err() != nil, err)

@@ -86,7 +86,7 @@ func (p position) completeUpload(ctx context.Context, c Cluster, u Upload) (info
 	}
 	w.size, t.marker = p.Size, &marker{upload: u, at: p}
 	info = Info{ID: p.Backup, Created: p.Created, Shards: len(written), Map: t.m}
-	info.Rows, err = t.writeRest(ctx, w, written, true)
+	info.Rows, err = t.writeRest(ctx, w, written)
 	return info, p.Size, err
 }
 

@@ -40,7 +40,6 @@ func (u *lagging) Mark(position func() ([]byte, error)) (int64, error) {
 
 func TestAKilledUploadContinues(t *testing.T) {
 	_, info, _ := image(t)
-	info.Map.Level = topology.Level4
 	h, first := &snapshots{}, &lagging{}
 	resume := func(u *lagging) int {
 		t.Helper()

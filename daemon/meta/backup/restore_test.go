@@ -291,7 +291,7 @@ func TestFourShardsOfOneHostAreCountedAtOnce(t *testing.T) {
 				c.m.Shards = append(c.m.Shards, topology.Shard{Replicas: []topology.Replica{{ID: c.m.NextReplica, Host: 1}}})
 			}
 			var stream bytes.Buffer
-			errWrite := Write(&stream, Info{Shards: shards, Map: c.m}, func(ashlar.ShardID, func(meta.Row) error) error { return nil })
+			errWrite := writeVersion1(&stream, Info{Shards: shards, Map: c.m}, func(ashlar.ShardID, func(meta.Row) error) error { return nil })
 			if _, err := Import(t.Context(), Cluster{c.Map, c.dial}, &stream); errWrite != nil || err != nil || time.Since(began) != want {
 				t.Errorf("%d empty shards take %v: %v, %v", shards, time.Since(began), errWrite, err)
 			}

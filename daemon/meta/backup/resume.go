@@ -13,7 +13,6 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
-	"ashlar/placement/topology"
 )
 
 const snapshotVersion = 1
@@ -42,7 +41,7 @@ func (s snapshot) valid() bool {
 // resumable reports whether the hosts have the states of all unfinished shards. Without any state,
 // even a complete backup may be old.
 func (t *taking) resumable(written []shardReader) bool {
-	return t.m.Supports(topology.Level4) && slices.Max(t.at) != 0 &&
+	return slices.Max(t.at) != 0 &&
 		!slices.ContainsFunc(written, func(r shardReader) bool { return !r.ended && t.at[r.shard] == 0 })
 }
 
@@ -90,7 +89,7 @@ func (s snapshot) complete(ctx context.Context, c Cluster, f *os.File, out io.Wr
 	if err = cutAt(f, d.size); err == nil {
 		w := t.newWriter(out, s.Backup)
 		w.sum, w.size = d.sum, d.size
-		d.info.Rows, err = t.writeRest(ctx, w, written, true)
+		d.info.Rows, err = t.writeRest(ctx, w, written)
 	}
 	return d.info, d.size, err
 }

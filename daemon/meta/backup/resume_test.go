@@ -53,7 +53,6 @@ func contents(stream []byte) (rows [2][]meta.Row, ended [2]bool, err error) {
 
 func TestAKilledBackupContinues(t *testing.T) {
 	_, info, _ := image(t)
-	info.Map.Level = topology.Level4
 	path, h := filepath.Join(t.TempDir(), "partial"), &snapshots{}
 	var note []byte
 	resume := func(left []byte) (stream []byte, kept int64) {

@@ -1,8 +1,6 @@
 package backup
 
 import (
-	"io"
-
 	"ashlar"
 	"ashlar/daemon/meta"
 )
@@ -29,28 +27,4 @@ func (s Source) pages(shard ashlar.ShardID, fn func([]meta.Row) error) (n uint64
 		err = fn(page)
 	}
 	return n, err
-}
-
-// Write makes a stream of rows that come from elsewhere than a running cluster. Info.Rows is
-// not used.
-func Write(out io.Writer, info Info, rows Source) error {
-	w := newWriter(out)
-	if err := w.begin(info); err != nil {
-		return err
-	}
-	var all uint64
-	for shard := range info.Shards {
-		if err := w.frame(frameShard, numbered(ashlar.ShardID(shard), 0)); err != nil {
-			return err
-		}
-		n, err := rows.pages(ashlar.ShardID(shard), w.rows)
-		if err != nil {
-			return err
-		}
-		if err := w.frame(frameEnd, numbered(ashlar.ShardID(shard), n)); err != nil {
-			return err
-		}
-		all += n
-	}
-	return w.end(all)
 }

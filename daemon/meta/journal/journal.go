@@ -47,7 +47,7 @@
 // it responds without the journal, the leader also writes a stripe without rows to shard-3/SESSION/bypass. A full
 // disk accepts it like a tombstone. Its Owner.Part is the first stripe of the record that the session has yet to
 // write. That record may lack acknowledged changes, and any later one has them. So the witness counts only if the
-// journal's last record is later than all markers. Below feature level 6 a leader may write none. Deletes
+// journal's last record is later than all markers. Versions 1 to 5 wrote none. Deletes
 // also continue if no disk accepts the marker.
 //
 // # Revocations on full disks

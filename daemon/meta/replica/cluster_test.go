@@ -81,7 +81,7 @@ func newCluster(t testing.TB, hosts, shards, replicas int, inMemory bool) *clust
 		conns: map[string]wire.ShardsConn{},
 		hosts: map[ashlar.HostID]*node{}, cut: map[[2]ashlar.HostID]bool{},
 	}
-	c.tm = &topology.Map{Epoch: 1, Level: topology.Level5, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, shards)}
+	c.tm = &topology.Map{Epoch: 1, Level: topology.Level6, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, shards)}
 	for i := range hosts {
 		id := ashlar.HostID(i + 1)
 		c.tm.Hosts = append(c.tm.Hosts, topology.Host{ID: id, Name: fmt.Sprint("h", id)})

@@ -31,7 +31,7 @@
 // values are little-endian.
 //
 //	00                                   format version (1), host id (4)
-//	'o'                                  Config.Owner; version 4 and older ignore it
+//	'o'                                  Config.Owner
 //	'b' replica                          birth: shard (4), first voters (8 each)
 //	'h' replica                          raft: term, vote, commit (8 each)
 //	't' replica                          entry before the first: index, term (8 each)
@@ -39,7 +39,7 @@
 //	'k' replica peer(8)                  the peer is known to have taken part: how far
 //	                                     it was, term, index (8 each; once empty)
 //	'x' replica                          was told that it is behind itself (empty)
-//	'z' replica                          a recovery's horizon: version (1), JSON; version 4 ignores it
+//	'z' replica                          a recovery's horizon: version (1), JSON
 //	'a' replica                          applied index and what belongs to it; version 2
 //	                                     adds which list of the map is in force
 //	's' replica generation(4) 'r' key    row: version (8), value

@@ -23,7 +23,6 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/wire"
-	"ashlar/placement/topology"
 )
 
 const (
@@ -108,7 +107,7 @@ func (c *core) tickLeader(r *replica, at wire.Position, beat, stays bool) {
 func (c *core) resting(r *replica, at wire.Position) (followers []ashlar.ReplicaID, rests, active bool) {
 	rc := &r.core
 	// Only a heartbeat repeats a round of reads that was lost.
-	if !c.tm.Supports(topology.Level5) || len(rc.reading) > 0 || !r.conf.Load().final() || rc.learn.handed != at.Index {
+	if len(rc.reading) > 0 || !r.conf.Load().final() || rc.learn.handed != at.Index {
 		return nil, false, false
 	}
 	rests, active = true, true

@@ -11,17 +11,16 @@ import (
 	"ashlar/daemon/wire"
 	"ashlar/internal/clocktest"
 	"ashlar/internal/integrationtest"
-	"ashlar/internal/race/racetest"
 	"ashlar/placement/topology"
 )
 
 const quietShards = 12
 
 // quietCluster runs a test in virtual time, once each shard has rested under its preferred leader.
-func quietCluster(t *testing.T, hosts, replicas int, level topology.Level, test func(*testing.T, *cluster)) {
+func quietCluster(t *testing.T, hosts, replicas int, test func(*testing.T, *cluster)) {
 	clocktest.WithFakeClock(t, func(t *testing.T) {
 		c := newCluster(t, hosts, quietShards, replicas, true)
-		c.tick, c.cutLinks, c.tm.Level = defaultTick, true, level
+		c.tick, c.cutLinks = defaultTick, true
 		c.startAll()
 		mustCommit(t, c.store(), simplePut("key", "value"))
 		time.Sleep(3 * preferTicks * c.tick)
@@ -82,7 +81,7 @@ func (c *cluster) wantSameLeadersDuring(ticks int, hosts ...ashlar.HostID) {
 }
 
 func TestQuietShardsSendNoHeartbeatsAndServeAtOnce(t *testing.T) {
-	quietCluster(t, 3, 3, topology.Level5, func(t *testing.T, c *cluster) {
+	quietCluster(t, 3, 3, func(t *testing.T, c *cluster) {
 		c.wantQuietAfter(0)
 		var ofRaft atomic.Int64
 		c.setFilter(func(_, _ ashlar.HostID, m *wire.RaftMessage) bool {
@@ -123,7 +122,7 @@ func TestQuietShardsSendNoHeartbeatsAndServeAtOnce(t *testing.T) {
 	})
 }
 
-// Both levels must keep the same bounds. With -v the test prints the times.
+// The bounds are those of heartbeats. With -v the test prints the times.
 func TestQuietShardsNoticeACutAsHeartbeatsDo(t *testing.T) {
 	cuts := map[string]func(from, to ashlar.HostID) bool{
 		"both ways":    func(from, to ashlar.HostID) bool { return from == 1 || to == 1 },
@@ -131,33 +130,31 @@ func TestQuietShardsNoticeACutAsHeartbeatsDo(t *testing.T) {
 		"to leaders":   func(_, to ashlar.HostID) bool { return to == 1 },
 	}
 	for name, cut := range cuts {
-		for _, level := range racetest.Sample([]topology.Level{topology.Level5, topology.Level4}, 2) {
-			t.Run(fmt.Sprint(name, ", level ", level), func(t *testing.T) {
-				quietCluster(t, 3, 3, level, func(t *testing.T, c *cluster) {
-					var downs, successors []time.Duration
-					for round := range 4 {
-						time.Sleep(time.Duration(round) * c.tick * 3 / 4)
-						if (c.stoppedClocks() > 0) != (level == topology.Level5) {
-							t.Fatalf("%d shards are quiet", c.stoppedClocks())
-						}
-						c.setFilter(func(from, to ashlar.HostID, _ *wire.RaftMessage) bool { return !cut(from, to) })
-						down, successor := c.timeFailovers(1)
-						downs, successors = append(downs, down...), append(successors, successor...)
-						c.setFilter(nil)
-						time.Sleep(3 * preferTicks * c.tick)
+		t.Run(name, func(t *testing.T) {
+			quietCluster(t, 3, 3, func(t *testing.T, c *cluster) {
+				var downs, successors []time.Duration
+				for round := range 4 {
+					time.Sleep(time.Duration(round) * c.tick * 3 / 4)
+					if c.stoppedClocks() == 0 {
+						t.Fatal("no shard is quiet")
 					}
-					if len(downs) < quietShards {
-						t.Fatalf("only %d leaders were cut off", len(downs))
-					}
-					if first, last := slices.Min(downs), slices.Max(downs); first < (electionTicks-2*heartbeatTicks)*c.tick || last > 2*electionTicks*c.tick+c.tick/2 {
-						t.Errorf("leaders step down after %v to %v", first, last)
-					}
-					slices.Sort(downs)
-					slices.Sort(successors)
-					t.Logf("medians of %d: the leader steps down after %v, another leads after %v", len(downs), downs[len(downs)/2], successors[len(downs)/2])
-				})
+					c.setFilter(func(from, to ashlar.HostID, _ *wire.RaftMessage) bool { return !cut(from, to) })
+					down, successor := c.timeFailovers(1)
+					downs, successors = append(downs, down...), append(successors, successor...)
+					c.setFilter(nil)
+					time.Sleep(3 * preferTicks * c.tick)
+				}
+				if len(downs) < quietShards {
+					t.Fatalf("only %d leaders were cut off", len(downs))
+				}
+				if first, last := slices.Min(downs), slices.Max(downs); first < (electionTicks-2*heartbeatTicks)*c.tick || last > 2*electionTicks*c.tick+c.tick/2 {
+					t.Errorf("leaders step down after %v to %v", first, last)
+				}
+				slices.Sort(downs)
+				slices.Sort(successors)
+				t.Logf("medians of %d: the leader steps down after %v, another leads after %v", len(downs), downs[len(downs)/2], successors[len(downs)/2])
 			})
-		}
+		})
 	}
 }
 
@@ -187,7 +184,7 @@ func (c *cluster) timeFailovers(host ashlar.HostID) (downs, successors []time.Du
 
 // The host's beats go on without the shard, so a beat for the whole host would hide this.
 func TestFollowersOfAStoppedQuietLeaderTimeOut(t *testing.T) {
-	quietCluster(t, 3, 3, topology.Level5, func(t *testing.T, c *cluster) {
+	quietCluster(t, 3, 3, func(t *testing.T, c *cluster) {
 		c.wantQuietAfter(0)
 		leader := c.leaderOf(0)
 		c.host(leader).events.put(0, event{kind: eventCall, call: func(co *core) { co.halt(c.replicaOn(leader, 0)) }})
@@ -205,7 +202,7 @@ func TestFollowersOfAStoppedQuietLeaderTimeOut(t *testing.T) {
 
 func TestQuietLeaderOutlivesAMinority(t *testing.T) {
 	for _, replicas := range []int{3, 5} {
-		quietCluster(t, replicas, replicas, topology.Level5, func(t *testing.T, c *cluster) {
+		quietCluster(t, replicas, replicas, func(t *testing.T, c *cluster) {
 			for range 2 {
 				c.wantQuietAfter(3 * preferTicks)
 				led := c.host(1).Led()
@@ -230,7 +227,7 @@ func TestQuietLeaderOutlivesAMinority(t *testing.T) {
 }
 
 func TestQuietLeaderRepeatsALostRoundOfReads(t *testing.T) {
-	quietCluster(t, 3, 3, topology.Level5, func(t *testing.T, c *cluster) {
+	quietCluster(t, 3, 3, func(t *testing.T, c *cluster) {
 		c.wantQuietAfter(0)
 		began := time.Now()
 		c.setFilter(func(_, _ ashlar.HostID, m *wire.RaftMessage) bool { return m.Raft == nil || time.Now().After(began) })
@@ -242,7 +239,7 @@ func TestQuietLeaderRepeatsALostRoundOfReads(t *testing.T) {
 }
 
 func TestQuietShardsSurviveAFastRestartAndAMove(t *testing.T) {
-	quietCluster(t, 4, 3, topology.Level5, func(t *testing.T, c *cluster) {
+	quietCluster(t, 4, 3, func(t *testing.T, c *cluster) {
 		c.wantQuietAfter(0)
 		c.kill(1)
 		c.start(1) // before anybody misses a beat
@@ -260,9 +257,8 @@ func TestQuietShardsSurviveAFastRestartAndAMove(t *testing.T) {
 	})
 }
 
-// A host of version 4 can return after the map has reached level 5.
-func TestShardsKeepTheirHeartbeatsForAnOlderHost(t *testing.T) {
-	quietCluster(t, 3, 3, topology.Level5, func(t *testing.T, c *cluster) {
+func TestShardsKeepTheirHeartbeatsForAHostThatMissesTheirBeats(t *testing.T) {
+	quietCluster(t, 3, 3, func(t *testing.T, c *cluster) {
 		c.setFilter(func(from, to ashlar.HostID, m *wire.RaftMessage) bool { return m.Quiet == nil || from != 3 && to != 3 })
 		c.wantSameLeadersDuring(2*lagTicks, 1, 2, 3)
 		if n := c.stoppedClocks(); n != 0 {
@@ -278,41 +274,37 @@ func TestShardsKeepTheirHeartbeatsForAnOlderHost(t *testing.T) {
 func TestADeadFollowerLagsInTimeAtEachPhase(t *testing.T) {
 	integrationtest.Slow(t, "takes over a second")
 	const never = -1
-	for _, level := range []topology.Level{topology.Level4, topology.Level5} {
-		// The shard gets one write, so many ticks after the first moment at which the follower can die.
-		for _, writeAt := range []int{never, 0, silenceTicks, electionTicks} {
-			t.Run(fmt.Sprintf("level %d, write at %d", level, writeAt), func(t *testing.T) {
-				quietCluster(t, 3, 3, level, func(t *testing.T, c *cluster) {
-					time.Sleep(c.tick / 2) // look between the ticks
-					for deathAt := range electionTicks {
-						if level == topology.Level5 {
-							c.wantQuietAfter(0)
+	// The shard gets one write, so many ticks after the first moment at which the follower can die.
+	for _, writeAt := range []int{never, 0, silenceTicks, electionTicks} {
+		t.Run(fmt.Sprintf("write at %d", writeAt), func(t *testing.T) {
+			quietCluster(t, 3, 3, func(t *testing.T, c *cluster) {
+				time.Sleep(c.tick / 2) // look between the ticks
+				for deathAt := range electionTicks {
+					c.wantQuietAfter(0)
+					leader := c.leaderOf(0)
+					follower := leader%3 + 1
+					dead := []uint64{uint64(c.replicaOn(follower, 0).id)}
+					tick := 0
+					for ; len(c.replicaOn(leader, 0).followed.Load().lagging) == 0 && tick < 2*lagTicks; tick++ {
+						if tick == deathAt {
+							c.kill(follower)
 						}
-						leader := c.leaderOf(0)
-						follower := leader%3 + 1
-						dead := []uint64{uint64(c.replicaOn(follower, 0).id)}
-						tick := 0
-						for ; len(c.replicaOn(leader, 0).followed.Load().lagging) == 0 && tick < 2*lagTicks; tick++ {
-							if tick == deathAt {
-								c.kill(follower)
-							}
-							if tick == writeAt {
-								mustCommit(t, c.store(), simplePut("key", "value"))
-							}
-							time.Sleep(c.tick)
+						if tick == writeAt {
+							mustCommit(t, c.store(), simplePut("key", "value"))
 						}
-						if took := tick - deathAt; took < lagTicks-electionTicks || took > lagTicks {
-							t.Errorf("dead at tick %d, it lags %d ticks later", deathAt, took)
-						}
-						if lagging := c.replicaOn(leader, 0).followed.Load().lagging; !slices.Equal(lagging, dead) {
-							t.Errorf("%v lag, want %v", lagging, dead)
-						}
-						c.start(follower)
-						// Rounds are equally long, so that each one has the next phase.
-						time.Sleep(time.Duration(4*lagTicks-tick) * c.tick)
+						time.Sleep(c.tick)
 					}
-				})
+					if took := tick - deathAt; took < lagTicks-electionTicks || took > lagTicks {
+						t.Errorf("dead at tick %d, it lags %d ticks later", deathAt, took)
+					}
+					if lagging := c.replicaOn(leader, 0).followed.Load().lagging; !slices.Equal(lagging, dead) {
+						t.Errorf("%v lag, want %v", lagging, dead)
+					}
+					c.start(follower)
+					// Rounds are equally long, so that each one has the next phase.
+					time.Sleep(time.Duration(4*lagTicks-tick) * c.tick)
+				}
 			})
-		}
+		})
 	}
 }

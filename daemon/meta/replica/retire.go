@@ -2,7 +2,7 @@ package replica
 
 // A replica that was replaced while its host was offline may be all that is left of a forgotten history
 // (forked.go). So on a host with a journal, its rows stay until they have been compared with the lineage.
-// That includes a replica without a session: an older release has kept the journal from beginning, so
+// That includes a replica without a session: an earlier release has written it before the journal began, so
 // the replica may have the only copy of its rows. No lineage reaches back to it, so only its own log can
 // show that it is not needed.
 

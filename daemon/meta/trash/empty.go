@@ -13,7 +13,7 @@ import (
 
 // dueKey names the row of a shard that ends the grace early. Its value is the format, one byte,
 // and a time like that of a key: what was dropped before it is due. It lies among the leases, which
-// the journal leaves out, so it can be written while the disks are full. Older releases ignore it.
+// the journal leaves out, so it can be written while the disks are full.
 const dueKey = "e\x00trash"
 
 // EndGrace makes the entries of a shard due that were dropped before t. The worker frees them like

@@ -31,7 +31,7 @@ const (
 // Quorum is what an Alerter needs of its member.
 type Quorum interface {
 	Leads() bool
-	// Level is the cluster's feature level.
+	// Level is that of the cluster map.
 	Level() topology.Level
 	// Encrypts reports whether the cluster has stored a key of a gateway's keyring or key server.
 	Encrypts() bool

@@ -54,7 +54,7 @@ func encode(v any) []byte {
 	return text
 }
 
-// forQuorum seals a policy, except while members of version 6 may read it. A new cluster begins at a lower level.
+// forQuorum seals a policy, except while members of version 6 may read it.
 func (a *Alerter) forQuorum(text []byte) []byte {
 	if a.quorum.Level() == topology.Level6 {
 		return text

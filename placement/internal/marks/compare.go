@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Comparison is what the marks of the responding members show.
@@ -111,36 +110,28 @@ func (c *Comparison) whyOlder(m *Mark) string {
 	return m.Defect
 }
 
-const olderMajority = "it is an older copy: the majority of the members lacks changes that "
-
 // findOlderMajority needs nobody's memory: a majority has acknowledged each committed entry, so a
 // majority that lacks one has gone back in time. Members that are known to be older do not count,
 // because the others may merely be behind.
 func (c *Comparison) findOlderMajority() {
-	for _, witness := range c.marks {
-		lacks := func(m *Mark) bool { return m.Last > 0 && m.Last < witness.Commit } // a new member's log is empty at first
-		if witness.Legacy {
-			lacks = func(m *Mark) bool { return m.EpochMax() < witness.Epoch }
-		} else if witness != c.Newest || witness.Leader != "" { // under a leader, marks of different moments differ
-			continue
-		}
-		// The member that comes to this conclusion first must not keep the others from it.
-		counts := func(m *Mark) bool {
-			return c.Older[m.Name] == "" || witness.Legacy && witness.Leader == "" && strings.HasPrefix(m.Defect, olderMajority)
-		}
-		behind := c.votersOf(c.Newest, func(m *Mark) bool { return m.readable() && m.Leader == "" && counts(m) && lacks(m) })
-		if len(behind) <= len(c.Newest.Voters())/2 {
-			continue
-		}
-		for _, name := range behind {
-			c.Older[name] = olderMajority + witness.Name + " has"
-		}
+	witness := c.Newest
+	if witness == nil || witness.Leader != "" { // under a leader, marks of different moments differ
+		return
+	}
+	behind := c.votersOf(witness, func(m *Mark) bool { // a new member's log is empty at first
+		return m.readable() && m.Leader == "" && c.Older[m.Name] == "" && m.Last > 0 && m.Last < witness.Commit
+	})
+	if len(behind) <= len(witness.Voters())/2 {
+		return
+	}
+	for _, name := range behind {
+		c.Older[name] = "it is an older copy: the majority of the members lacks changes that " + witness.Name + " has"
 	}
 }
 
 // complete reports whether the age of every voter is known.
 func (c *Comparison) complete() bool {
-	return c.Newest != nil && len(c.marks) > 1 && len(c.Silent) == 0 && !slices.ContainsFunc(c.marks, (*Mark).GetLegacy)
+	return c.Newest != nil && len(c.marks) > 1 && len(c.Silent) == 0
 }
 
 // outnumbered reports whether the voters that are not older are too few for a majority.
@@ -148,17 +139,6 @@ func (c *Comparison) outnumbered() bool {
 	voters := len(c.Newest.Voters())
 	older := len(c.votersOf(c.Newest, func(m *Mark) bool { return c.Older[m.Name] != "" }))
 	return older > 0 && voters-older <= voters/2
-}
-
-// Survivor names the member from which the quorum should be recovered, or "" if there is none.
-func (c *Comparison) Survivor() string {
-	name, epoch := c.Newest.GetName(), c.Newest.EpochMax()
-	for _, m := range c.marks {
-		if m.Legacy && (m.Epoch > epoch || m.Epoch >= c.Newest.GetEpoch() && c.Older[name] != "") {
-			name, epoch = m.Name, m.Epoch
-		}
-	}
-	return name
 }
 
 // OlderRuns reports whether the engine of an older member is still running.
@@ -195,7 +175,7 @@ func (c *Comparison) votersOf(of *Mark, matches func(*Mark) bool) []string {
 	return slices.DeleteFunc(of.Voters(), func(name string) bool { return c.mark(name) == nil || !matches(c.mark(name)) })
 }
 
-func (m *Mark) readable() bool { return !m.Unreadable && !m.Legacy }
+func (m *Mark) readable() bool { return !m.Unreadable }
 
 // Voters returns the names of the members that vote in this history.
 func (m *Mark) Voters() (names []string) {

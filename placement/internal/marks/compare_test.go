@@ -96,14 +96,12 @@ func TestCompare(t *testing.T) {
 		"its witnesses are silent":   {[]*Mark{after(1, "A.", olderThan("p4")), after(2, "A.", olderThan("p4")), after(3, "A.", olderThan("p4"))}, "p1 p2 p3", "p1", false},
 		"nobody else responds":       {[]*Mark{after(1, "A.", alone, olderThan())}, "p1", "p1", false},
 		"a new, empty quorum":        {[]*Mark{after(1, "B.", empty, leads), after(2, "B.", empty), after(3, "A.")}, "p1 p2", "p3", true},
-		"two older beside version 4": {[]*Mark{after(1, "A"), after(2, "A"), {Name: "p3", Legacy: true, Epoch: 2}}, "p1 p2", "p3", false},
-		"behind version 4":           {[]*Mark{after(1, "A"), after(2, "A."), {Name: "p3", Legacy: true, Epoch: 2}}, "", "p2", false},
 	} {
 		for i, own := range c.marks { // all members must agree
 			got := Compare(own, slices.Delete(slices.Clone(c.marks), i, i+1))
 			older := strings.Join(slices.Sorted(maps.Keys(got.Older)), " ")
-			if older != c.older || got.Survivor() != c.survivor || got.Recover != c.recovers {
-				t.Errorf("%s, at %s: older %q, survivor %s, recover %v", name, own.Name, older, got.Survivor(), got.Recover)
+			if older != c.older || got.Newest.GetName() != c.survivor || got.Recover != c.recovers {
+				t.Errorf("%s, at %s: older %q, survivor %s, recover %v", name, own.Name, older, got.Newest.GetName(), got.Recover)
 			}
 		}
 	}
@@ -151,12 +149,6 @@ func TestOnlyTheNewestMemberContinuesARecovery(t *testing.T) {
 	c := Compare(after(4, "A..", fourth), []*Mark{after(1, "A..", fourth, olderThan()), after(2, "A..", fourth, olderThan()), after(3, "A...", fourth)})
 	if older := slices.Sorted(maps.Keys(c.Older)); !c.Recover || !slices.Equal(older, []string{"p1", "p2", "p4"}) {
 		t.Errorf("recover %t, older %v", c.Recover, c.Older)
-	}
-}
-
-func TestAMemberOfVersion4WithTheSameMapOutlivesAnOlderCopy(t *testing.T) {
-	if got := Compare(after(1, "A.", olderThan()), []*Mark{{Name: "p3", Legacy: true, Epoch: 2}}).Survivor(); got != "p3" {
-		t.Error(got)
 	}
 }
 

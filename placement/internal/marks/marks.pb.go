@@ -186,8 +186,6 @@ type Mark struct {
 	Witnesses []string `protobuf:"bytes,18,rep,name=witnesses,proto3" json:"witnesses,omitempty"`
 	// Its directory cannot be read. Only name and defect are set.
 	Unreadable bool `protobuf:"varint,6,opt,name=unreadable,proto3" json:"unreadable,omitempty"`
-	// It runs a release without marks. Only name, leader and epoch are set.
-	Legacy bool `protobuf:"varint,7,opt,name=legacy,proto3" json:"legacy,omitempty"`
 	// Indexes in the Raft log: the last entry, the last committed one, and the last applied one.
 	Last    uint64 `protobuf:"varint,8,opt,name=last,proto3" json:"last,omitempty"`
 	Commit  uint64 `protobuf:"varint,9,opt,name=commit,proto3" json:"commit,omitempty"`
@@ -286,13 +284,6 @@ func (x *Mark) GetUnreadable() bool {
 	return false
 }
 
-func (x *Mark) GetLegacy() bool {
-	if x != nil {
-		return x.Legacy
-	}
-	return false
-}
-
 func (x *Mark) GetLast() uint64 {
 	if x != nil {
 		return x.Last
@@ -379,7 +370,7 @@ const file_placement_internal_marks_marks_proto_rawDesc = "" +
 	"\brevision\x18\x02 \x01(\x03R\brevision\x12\x1d\n" +
 	"\n" +
 	"unix_nanos\x18\x03 \x01(\x03R\tunixNanos\x12\x1a\n" +
-	"\brecovery\x18\x04 \x01(\bR\brecovery\"\x82\x05\n" +
+	"\brecovery\x18\x04 \x01(\bR\brecovery\"\xf0\x04\n" +
 	"\x04Mark\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x18\n" +
@@ -389,8 +380,7 @@ const file_placement_internal_marks_marks_proto_rawDesc = "" +
 	"\twitnesses\x18\x12 \x03(\tR\twitnesses\x12\x1e\n" +
 	"\n" +
 	"unreadable\x18\x06 \x01(\bR\n" +
-	"unreadable\x12\x16\n" +
-	"\x06legacy\x18\a \x01(\bR\x06legacy\x12\x12\n" +
+	"unreadable\x12\x12\n" +
 	"\x04last\x18\b \x01(\x04R\x04last\x12\x16\n" +
 	"\x06commit\x18\t \x01(\x04R\x06commit\x12\x18\n" +
 	"\aapplied\x18\n" +
@@ -404,7 +394,7 @@ const file_placement_internal_marks_marks_proto_rawDesc = "" +
 	"\facknowledged\x18\x11 \x03(\v21.ashlar.placement.marks.v1.Mark.AcknowledgedEntryR\facknowledged\x1a?\n" +
 	"\x11AcknowledgedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x012W\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01J\x04\b\a\x10\b2W\n" +
 	"\x05Marks\x12N\n" +
 	"\bReadMark\x12!.ashlar.placement.marks.v1.Member\x1a\x1f.ashlar.placement.marks.v1.MarkB!Z\x1fashlar/placement/internal/marksb\x06proto3"
 

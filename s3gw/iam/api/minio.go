@@ -52,9 +52,6 @@ func assumeSelf(q *query, w *s3.Writer) error {
 	}
 	scope := q.get("Policy")
 	if scope != "" {
-		if err = q.directory.CheckMinIO(); err != nil {
-			return err
-		}
 		if scope, err = minioapi.StoredPolicy([]byte(scope)); err != nil {
 			return err
 		}

@@ -35,9 +35,6 @@ func listPolicies(q *query, w *s3.Writer) error {
 		return s3.E(s3.ValidationError, "Scope must be All, AWS or Local, OnlyAttached true or false, PolicyUsageFilter PermissionsPolicy.")
 	}
 	marker, limit, err := q.page()
-	if err == nil && q.get("RequireMinIO") != "" { // an import asks before it writes
-		err = q.directory.CheckMinIO()
-	}
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/session"
@@ -92,10 +91,6 @@ func (d *Directory) SignOn(ctx context.Context, a *iam.Account, c Confirmation, 
 
 // SignOnUser is SignOn, and also returns the user's name. That is set after an error too, if there is a user.
 func (d *Directory) SignOnUser(ctx context.Context, a *iam.Account, c Confirmation, claims session.Claims) (user string, none session.Credentials, err error) {
-	if d.maps != nil && !d.maps().Supports(topology.Level4) {
-		return "", none, s3.E(s3.InvalidRequest, "Single sign-on needs feature level 4, because older gateways reject its users. "+
-			"Complete the upgrade, and start what is offline: `ashlar status` names those services.")
-	}
 	secret, err := d.sessionSecret(ctx, true)
 	if err != nil {
 		return "", none, err

@@ -11,13 +11,11 @@ import (
 	"crypto/rand"
 	"errors"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/auth/kdf"
 	"ashlar/s3gw/sse"
 	"ashlar/s3gw/store/row"
@@ -28,8 +26,6 @@ const (
 	// has no space.
 	byFallback         = "fallback "
 	fallbackCheckEvery = time.Minute
-	// levelWait is more than the feature level needs to rise after the last service has started.
-	levelWait = 8 * time.Second
 )
 
 func wrappedRow(id string) []byte { return append([]byte{row.KindIdentity, sortFallback}, id...) }
@@ -50,9 +46,9 @@ type attempt struct {
 	opened     bool
 }
 
-// sealWithoutKeyring leaves the secret as it is while a gateway may not know fallback keys.
+// sealWithoutKeyring leaves the secret as it is only without a cluster or a root secret.
 func (d *Directory) sealWithoutKeyring(ctx context.Context, secret sse.Key, of string) (*Sealed, error) {
-	if d.maps == nil || d.RootSecret() == "" || !d.awaitLevel(ctx) {
+	if d.maps == nil || d.RootSecret() == "" {
 		return &Sealed{Value: secret[:]}, nil
 	}
 	id, err := d.loadFallback(ctx)
@@ -64,22 +60,6 @@ func (d *Directory) sealWithoutKeyring(ctx context.Context, secret sse.Key, of s
 	}
 	key, _ := d.fallback.keys.Load(id)
 	return &Sealed{By: byFallback + id, Value: sse.SealKey(key.(sse.Key), secret, boundTo(of))}, nil
-}
-
-// awaitLevel waits only if no host is older: the level of a new cluster takes seconds to rise.
-func (d *Directory) awaitLevel(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, levelWait)
-	defer cancel()
-	older := func(h topology.Host) bool { return h.State != topology.HostOut && h.Level < topology.Level4 }
-	for n := 0; ; n++ {
-		m := d.maps()
-		if m != nil && m.Supports(topology.Level4) {
-			return true
-		}
-		if m != nil && slices.ContainsFunc(m.Hosts, older) || !pause(ctx, n) {
-			return false
-		}
-	}
 }
 
 func (d *Directory) openFallback(ctx context.Context, id string, sealed []byte, of string) (sse.Key, error) {

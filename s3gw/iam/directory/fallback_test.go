@@ -18,12 +18,12 @@ import (
 )
 
 // gatewayWith returns the directory of a gateway without a keyring that has just started.
-func gatewayWith(t *testing.T, rows meta.Store, root string, level topology.Level) *Directory {
+func gatewayWith(t *testing.T, rows meta.Store, root string) *Directory {
 	accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: "ROOT", SecretKey: root}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &topology.Map{Level: level, Hosts: []topology.Host{{Level: level}}}
+	m := &topology.Map{Level: topology.CurrentLevel()}
 	return New(rows, accounts, Options{Maps: func() *topology.Map { return m }})
 }
 
@@ -54,7 +54,7 @@ func TestSecretsStayOffTheDataDisksWithoutAKeyring(t *testing.T) {
 
 func secretsStayOffTheDataDisks(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
-	w.one = gatewayWith(t, w.meta, "first root secret", topology.Level4)
+	w.one = gatewayWith(t, w.meta, "first root secret")
 	id, secret := w.user(t, "ann")
 	session, err := w.one.sessionSecret(ctx, true)
 	if err != nil {
@@ -78,10 +78,10 @@ func secretsStayOffTheDataDisks(t *testing.T) {
 			t.Fatalf("%s: %v", when, err)
 		}
 	}
-	works("with another root secret", gatewayWith(t, w.meta, "second root secret", topology.Level4))
+	works("with another root secret", gatewayWith(t, w.meta, "second root secret"))
 
 	rows, _ := recovered(t, w.meta)
-	d := gatewayWith(t, rows, "a guess", topology.Level4)
+	d := gatewayWith(t, rows, "a guess")
 	if _, err := d.Lookup(ctx, id, ""); !ashlar.Is(err, ashlar.Unavailable) || !strings.Contains(err.Error(), "previous root secret") {
 		t.Errorf("the disks alone: %v", err)
 	}
@@ -97,15 +97,5 @@ func secretsStayOffTheDataDisks(t *testing.T) {
 	r, _ := rows.Get(ctx, shard, accessKeyRow(id))
 	if k, needs := SealedKeyOf(r); needs {
 		t.Errorf("a recovery asks for the key %q", k.KeyID)
-	}
-}
-
-func TestNoFallbackKeyBesideAnOlderRelease(t *testing.T) {
-	w := newWorld(t)
-	w.one = gatewayWith(t, w.meta, "root secret", topology.Level3)
-	id, _ := w.user(t, "ann")
-	k := &AccessKey{}
-	if _, err := w.one.get(t.Context(), accessKeyRow(id), k); err != nil || k.Secret.By != "" {
-		t.Errorf("%v, sealed by %q", err, k.Secret.GetBy())
 	}
 }

@@ -17,7 +17,6 @@ import (
 	"unicode/utf8"
 
 	"ashlar"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/session"
 	"ashlar/s3gw/s3"
@@ -139,10 +138,6 @@ func (d *Directory) ImportKey(ctx context.Context, a *iam.Account, user string, 
 }
 
 func (d *Directory) checkImported(ctx context.Context, given ImportedKey) error {
-	if d.maps != nil && !d.maps().Supports(topology.Level3) {
-		return s3.E(s3.InvalidRequest, "An access key with a given id needs version 3 or later on all services, because older gateways reject it. "+
-			"Complete the upgrade, and start what is offline: `ashlar status` names those services.")
-	}
 	if err := given.Check(); err != nil {
 		return err
 	}

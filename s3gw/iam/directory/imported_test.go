@@ -5,29 +5,13 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/session"
 	"ashlar/s3gw/policy"
 	"ashlar/s3gw/sigv4"
 )
-
-func TestImportKeyWaitsForTheUpgrade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.user(t, "ann")
-		for _, level := range []topology.Level{0, topology.Level2, topology.Level3} {
-			w.one.maps = func() *topology.Map { return &topology.Map{Level: level} }
-			_, err := w.one.ImportKey(t.Context(), w.home, "ann", ImportedKey{ID: "given", Secret: "12345678"})
-			if accepted := level == topology.Level3; accepted != (err == nil) || !accepted && !strings.Contains(err.Error(), "Complete the upgrade") {
-				t.Errorf("level %d: %v", level, err)
-			}
-		}
-	})
-}
 
 func TestImportKey(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()

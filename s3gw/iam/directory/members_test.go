@@ -11,7 +11,7 @@ import (
 func TestMembersComeFromTheIndex(t *testing.T) {
 	w, ctx := newWorld(t), t.Context()
 	d := w.one
-	d.maps = func() *topology.Map { return &topology.Map{Level: topology.Level4} }
+	d.maps = func() *topology.Map { return &topology.Map{Level: topology.Level6} }
 	_, err := d.Create(ctx, w.home, Group, &Principal{Name: "g", Path: "/"})
 	for i := range 100 {
 		_, failed := d.Create(ctx, w.home, User, &Principal{Name: fmt.Sprintf("U%02d", i), Path: "/"})

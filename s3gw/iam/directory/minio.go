@@ -6,9 +6,7 @@ import (
 	"net/url"
 	"strings"
 
-	"ashlar/placement/topology"
 	"ashlar/s3gw/policy"
-	"ashlar/s3gw/s3"
 )
 
 // MinIOPath begins the paths of the users, groups and policies that were imported from MinIO.
@@ -55,36 +53,15 @@ func listMax(p *Principal, ordinary int) int {
 	return ordinary
 }
 
-// CheckMinIO returns an error unless all gateways know documents with policy.MinIOVersion.
-func (d *Directory) CheckMinIO() error {
-	if d.maps != nil && !d.maps().Supports(topology.Level4) {
-		return s3.E(s3.InvalidRequest, "Policies with MinIO's rules need feature level 4, because older gateways reject them. "+
-			"Complete the upgrade, and start what is offline: `ashlar status` names those services.")
-	}
-	return nil
-}
-
 // checkIdentityDocument is checkDocument for the policy of a principal or an access key.
 func (d *Directory) checkIdentityDocument(text string, bytesMax int) error {
 	if policy.HasMinIOVersion([]byte(text)) {
-		if err := d.CheckMinIO(); err != nil {
-			return err
-		}
 		bytesMax = policy.MinIOBytesMax
 	}
 	return d.checkPermissions(text, bytesMax)
 }
 
-// checkPermissions is checkDocument for an identity or session policy, which every gateway must be able to read.
+// checkPermissions is checkDocument for an identity or session policy.
 func (d *Directory) checkPermissions(text string, bytesMax int) error {
-	err := checkDocument(text, policy.Identity, d.minio, bytesMax)
-	if err != nil || d.maps == nil || d.maps().Supports(topology.Level6) {
-		return err
-	}
-	p, err := policy.ParseMinIO([]byte(text), policy.Identity, "")
-	if err == nil && p.HasMinIOForms() {
-		return s3.E(s3.InvalidRequest, "s3:ForceDeleteBucket and s3:ListenBucketNotification need feature level 6 in a Deny or in NotAction, "+
-			"because older gateways would deny everything. Complete the upgrade, and start what is offline: `ashlar status` names those services.")
-	}
-	return err
+	return checkDocument(text, policy.Identity, d.minio, bytesMax)
 }

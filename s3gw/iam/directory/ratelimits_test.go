@@ -50,7 +50,7 @@ func TestRateLimitsWaitForTheUpgrade(t *testing.T) {
 	}
 	m.Level = topology.Level7
 	must(t, limitBucket(ctx, r, "logs", 5))
-	if all, err := r.Stored(ctx); err != nil || len(all) != 1 || m.GatewayLevelMin() != topology.Level7 {
+	if all, err := r.Stored(ctx); err != nil || len(all) != 1 || m.Stored.LevelMin() != topology.Level7 {
 		t.Errorf("with a limit: %v, %v, and the map has %q", all, err, m.Stored)
 	}
 }

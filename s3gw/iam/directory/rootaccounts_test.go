@@ -1,12 +1,14 @@
 package directory
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
+	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/session"
@@ -131,4 +133,45 @@ func TestKeysOfARootKeyThatExpiresAreNotBound(t *testing.T) {
 	if _, err := later.Lookup(ctx, key, ""); err != nil {
 		t.Errorf("the unbound key after the overlap: %v", err)
 	}
+}
+
+// killedAfter fails all commits but the first ones.
+type killedAfter struct {
+	meta.Store
+	commits int
+}
+
+func (k *killedAfter) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+	k.commits--
+	if k.commits < 0 {
+		return ashlar.E("test", "", ashlar.Invalid, errors.New("killed"))
+	}
+	return k.Store.Commit(ctx, shard, txn)
+}
+
+func TestStep8BindsAllServiceAccountsAfterAKill(t *testing.T) {
+	w, ctx := newWorld(t), t.Context()
+	w.rootAccount(t, w.home, "ROOT", "service")
+	keys := []string{w.unboundKey(t, w.home, "ROOT"), w.unboundKey(t, w.home, "ROOT"), w.unboundKey(t, w.home, "ROOT")}
+	bound := func() (n int) {
+		for _, id := range keys {
+			k := &AccessKey{}
+			_, err := w.one.get(ctx, accessKeyRow(id), k)
+			must(t, err)
+			if k.Root != nil {
+				n++
+			}
+		}
+		return n
+	}
+	bind := func(commits int) error {
+		return New(&killedAfter{w.meta, commits}, w.one.Static, Options{Clock: w.one.clock}).BindRootAccounts(ctx, noLog)
+	}
+	if err := bind(1); err == nil || bound() != 1 {
+		t.Fatalf("the killed gateway has bound %d keys: %v", bound(), err)
+	}
+	if err := bind(2); err != nil || bound() != len(keys) {
+		t.Errorf("the next one leaves %d keys bound: %v", bound(), err)
+	}
+	must(t, bind(0)) // a later start writes nothing
 }

@@ -21,7 +21,7 @@ func cachingWorld(t *testing.T, users int) (w *world, keys []string) {
 // worldBeside is cachingWorld with a number of other keys in use. 3,000 expire in a minute.
 func worldBeside(t *testing.T, users, others int) (w *world, keys []string) {
 	w = newWorld(t)
-	w.setMap(topology.Map{Epoch: 1, Level: topology.Level4})
+	w.setMap(topology.Map{Epoch: 1, Level: topology.Level6})
 	for i := range others {
 		for _, d := range []*Directory{w.one, w.two} {
 			d.unchanged.Put(fmt.Sprint(i), sigv4.Credential{}, d.unchanged.Begin())
@@ -108,9 +108,8 @@ func TestRevocationByAnOlderCommand(t *testing.T) {
 
 func TestUncountedChangesAreNoticed(t *testing.T) {
 	for name, m := range map[string]topology.Map{
-		"an older gateway runs": {Epoch: 2, Level: topology.Level3},
-		"one may have run":      {Epoch: 3, Level: topology.Level4},
-		"recovery":              {Epoch: 2, Level: topology.Level4, Generation: 1},
+		"a missed map": {Epoch: 3, Level: topology.Level6},
+		"recovery":     {Epoch: 2, Level: topology.Level6, Generation: 1},
 	} {
 		w, keys := cachingWorld(t, 1)
 		w.setMap(m)

@@ -12,7 +12,6 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/account"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam"
@@ -48,9 +47,6 @@ func (d *Directory) CreateTenant(ctx context.Context, t *Tenant) (secret string,
 		return "", invalid("An account's name has up to 63 lowercase letters, digits and hyphens, and begins with a letter.")
 	case d.Configured(t.Name) != nil:
 		return "", s3.E(s3.EntityAlreadyExists, "The account "+t.Name+" is defined in gateway.toml. Choose another name.")
-	case d.maps != nil && !d.maps().Supports(topology.Level4):
-		return "", s3.E(s3.InvalidRequest, "New accounts need feature level 4, because older gateways reject their requests. "+
-			"Complete the upgrade, and start what is offline: `ashlar status` names those services.")
 	}
 	t.Format, t.Id, t.CreatedNs = format, fmt.Sprint(1e11+rand.Int64N(9e11)), d.clock().UnixNano()
 	err = d.change(ctx, func(ch *change) error {

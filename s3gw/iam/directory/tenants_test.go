@@ -51,11 +51,6 @@ func TestTenantChangesReachOtherGateways(t *testing.T) {
 	}
 	w.pass(10 * time.Second)
 	expect("after the first overlap", nil, false, Tenant_ACTIVE)
-
-	w.one.maps = func() *topology.Map { return &topology.Map{Level: topology.Level3} }
-	if _, err := w.one.CreateTenant(ctx, &Tenant{Name: "early"}); err == nil {
-		t.Error("a tenant was created during an upgrade")
-	}
 }
 
 func TestDeleteTenant(t *testing.T) {

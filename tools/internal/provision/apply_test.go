@@ -100,7 +100,7 @@ func newSite(t *testing.T, targets ...replicator.Config) *site {
 	must(t, err)
 	s := &site{t: t, meta: &countingStore{Store: metatest.NewModel()}}
 	s.Gateway = signed.Client{Endpoint: "http://" + listener.Addr().String(), Keys: signed.Keys{AccessKey: "root", SecretKey: "root-secret", Region: "us-east-1"}}
-	m := &topology.Map{Cluster: ashlar.ClusterID(ashlar.NewID()), Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2), Level: topology.Level5}
+	m := &topology.Map{Cluster: ashlar.ClusterID(ashlar.NewID()), Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2), Level: topology.Level6}
 	maps := func() *topology.Map { return m }
 	s.Ask = func(ctx context.Context, question string, args []string) ([]byte, error) {
 		return operate.Do(ctx, &operate.Cluster{Maps: maps, Meta: s.meta}, question, args)

@@ -38,12 +38,8 @@ func (a *accepted) changed(m *topology.Map, id ashlar.ShardID) bool {
 		return false
 	}
 	sh := &m.Shards[id]
-	continued := sh.Overridden
-	if !m.Supports(topology.Level4) { // an older leader does not set it
-		continued = max(continued, sh.Moved)
-	}
 	isOld := func(v topology.Replica) bool { return v.ID < a.NextReplica }
-	return continued > a.Epoch || !slices.ContainsFunc(sh.All(), isOld)
+	return sh.Overridden > a.Epoch || !slices.ContainsFunc(sh.All(), isOld)
 }
 
 // earlier returns the accepted findings that are true of the cluster with a map.

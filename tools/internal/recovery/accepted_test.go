@@ -31,11 +31,7 @@ func TestTheLastReportHasTheLossesOfAllRuns(t *testing.T) {
 		"of a comparison":         {ownDelete, "import|scan 0 b"},
 		"of a shard that serves":  {oneOfTwoIsDamaged, "import"},
 		"from before a newer map": {forgottenShardInReplica, "adopt|continue"},
-		"of a survivor": {func(c *cluster) outcome {
-			c.m.Level = topology.Level5
-			return offlineBesideSurvivor(c)
-		}, "continue"},
-		"of a survivor with an older leader": {offlineBesideSurvivor, "continue"},
+		"of a survivor":           {offlineBesideSurvivor, "continue"},
 	} {
 		t.Run(name, func(t *testing.T) { testInterruptions(t, test.prepare, test.calls) })
 	}
@@ -62,7 +58,6 @@ func TestAnEarlierRecoveryIsNotReportedForAnInterruptedOne(t *testing.T) {
 func TestWhatWasAcceptedOfAnUnchangedShardIsNotReported(t *testing.T) {
 	for name, heals := range map[string]bool{"with its replicas": false, "with one replaced": true} {
 		withCluster(t, name, func(c *cluster) {
-			c.m.Level = topology.Level5
 			want := oneOfTwoIsDamaged(c)
 			c.interruptAt("import 0")
 			c.directory.serve()

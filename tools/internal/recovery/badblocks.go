@@ -1,7 +1,7 @@
 package recovery
 
-// A daemon of version 5 reports a block that it cannot read as it reports its own failure, and so does a newer
-// one while the drive still tries. Neither may pass for a lost piece.
+// While the drive still tries, a daemon reports a block that it cannot read as it reports its own failure.
+// Neither may pass for a lost piece.
 // But one bad block must not stop every recovery, so such a failure counts only if the stripe needs the piece.
 
 import (

@@ -88,7 +88,7 @@ func (r *Run) bases(ctx context.Context, m *topology.Map, id ashlar.ShardID, rep
 	for _, v := range replicas {
 		mark := v.Applied
 		mark.Index = min(mark.Index, v.Reach) // elections since the snapshot have used indexes of the newer changes
-		if mark.Session != 0 {                // an older release does not say
+		if mark.Session != 0 {                // a replica from before the journal has no session
 			all = append(all, &base{Host: v.hostName, Mark: mark, rows: r.pinnedRows(ctx, id, v, wire.BackupPinFollower)})
 		}
 	}

@@ -55,7 +55,6 @@ type cluster struct {
 	shardStates map[ashlar.ShardID]health.Shard
 	hostStates  []health.Host
 	codes       []health.Code
-	builds      []health.Version
 	// stores has the rows of the shards that serve or are being imported.
 	stores map[ashlar.ShardID]meta.Store
 	// lineages are those with which recovered shards continue.
@@ -64,7 +63,6 @@ type cluster struct {
 	stripes      []*storedStripe
 	replicas     []*heldReplica
 	damagedStore map[ashlar.HostID]bool
-	olderRelease map[ashlar.HostID]bool
 	pins         map[ashlar.RequestID][]meta.Row
 	// writes are those of objects whose pieces the disks have.
 	writes []ashlar.WriteID
@@ -83,13 +81,13 @@ func withCluster(t *testing.T, name string, test func(c *cluster)) {
 func newCluster(t *testing.T) *cluster {
 	copies := ashlar.Code{K: 1, M: 2}
 	m := &topology.Map{
-		Cluster: ashlar.ClusterID{9}, Name: "main", Epoch: 10, NextHost: 4, NextReplica: 20,
+		Cluster: ashlar.ClusterID{9}, Name: "main", Level: topology.LevelMin, Epoch: 10, NextHost: 4, NextReplica: 20,
 		Settings: topology.Settings{Large: copies, Small: copies},
 		Groups:   []topology.Group{{Disks: []topology.DiskNum{0, 1, 2}}},
 		Shards:   make([]topology.Shard, 2),
 	}
 	for id := ashlar.HostID(1); id <= 3; id++ {
-		m.Hosts = append(m.Hosts, topology.Host{ID: id, Name: fmt.Sprintf("h%d", id)})
+		m.Hosts = append(m.Hosts, topology.Host{ID: id, Name: fmt.Sprintf("h%d", id), Level: topology.CurrentLevel()})
 		m.Disks = append(m.Disks, topology.Disk{ID: diskOf(id), Host: id, Name: fmt.Sprintf("d%d", id)})
 		for shard := range m.Shards {
 			m.Shards[shard].Replicas = append(m.Shards[shard].Replicas, listedReplica(ashlar.ShardID(shard), id))
@@ -98,7 +96,7 @@ func newCluster(t *testing.T) *cluster {
 	c := &cluster{
 		T: t, m: m, workDir: filepath.Join(memorytest.Dir(t), "work"), now: time.Unix(1000, 0).UTC(), names: map[string]string{},
 		shardStates: map[ashlar.ShardID]health.Shard{}, stores: map[ashlar.ShardID]meta.Store{}, lineages: map[ashlar.ShardID]journal.Lineage{},
-		damagedStore: map[ashlar.HostID]bool{}, olderRelease: map[ashlar.HostID]bool{}, pins: map[ashlar.RequestID][]meta.Row{},
+		damagedStore: map[ashlar.HostID]bool{}, pins: map[ashlar.RequestID][]meta.Row{},
 	}
 	c.directory, c.objects = c.newHistory(0), c.newHistory(1)
 	c.directory.put(firstBucket).saveMap(m).serve()

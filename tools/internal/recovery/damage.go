@@ -70,7 +70,7 @@ func (f *Findings) alsoDiscarded(states []health.Shard) (ids []ashlar.ShardID) {
 			}
 		}
 		// The replica states do not show whether a leaving replica is lost, so only NeedsDamagedStore covers that.
-		// But that mark is missing if the quorum runs version 5 or has not heard of the damage, so count here too.
+		// But that mark is missing if the quorum has not heard of the damage, so count here too.
 		losesMajority := state.NeedsDamagedStore || state.State != "unavailable" && voters-damaged-unable <= voters/2
 		if damaged > 0 && (damaged >= voters || losesMajority) && f.shard(id) == nil {
 			ids = append(ids, id)

@@ -138,7 +138,7 @@ func (c *cluster) seen() map[uint64]uint64 {
 	}
 	for _, v := range c.replicas {
 		current := slices.ContainsFunc(c.histories, func(h *history) bool { return h.session == v.Applied.Session })
-		if current && !c.olderRelease[v.Host] {
+		if current {
 			all[v.Applied.Session] = max(all[v.Applied.Session], v.Reach)
 		}
 	}

@@ -52,9 +52,7 @@
 // each key's newest version becomes its current one (versionorder.go). If a gap has the copy of a split, the objects
 // come from the journal of its source (moved.go). They are saved in WorkDir, and splits wait until they are
 // added (repairs.go). The same is done if the lost end of a journal has the copy (arrivals.go), or that of
-// the directory has the switch (departures.go). Gateways of version 4 do not wait, so such a recovery is rejected
-// while the status lists one, and needs consent until all services are upgraded (Run.checkGateways). Nothing stops
-// a gateway that starts later. A cluster map from before the first split would skip all this (firstsplit.go).
+// the directory has the switch (departures.go). A cluster map from before the first split would skip all this (firstsplit.go).
 //
 // Both procedures end in report.go. The shards may be complete up to different times, so it makes them
 // agree about each bucket, and adds the rows of a second history. That includes the splits that a surviving
@@ -96,7 +94,7 @@
 // An offline disk or replica may have later changes. So the recovered shard's lineage records the
 // furthest point that the recovery saw, and anything beyond it counts as another history, which stops the
 // shard when it appears. A surviving replica stores that point before the cluster map changes, so that
-// an interruption abandons no more. Services of version 4 ignore it, and the findings warn of that.
+// an interruption abandons no more.
 //
 // # The restore of a backup (revocations.go)
 //

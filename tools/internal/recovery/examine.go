@@ -283,13 +283,28 @@ func (f *Findings) describe(j *journalread.Shard) (sh Shard, warnings, losses []
 	return sh, warnings, losses
 }
 
+// The first releases that left a witness and bypass markers on the data disks.
+const witnessesSince, bypassMarkersSince topology.Level = 4, 6
+
+// oldestRelease returns the oldest release that may have written the journals last. A migration raises the
+// level of the map before the hosts have started again, so theirs count too. Versions 1 to 3 stored none.
+func oldestRelease(m *topology.Map) topology.Level {
+	oldest := m.Level
+	for _, h := range m.Hosts {
+		if h.State != topology.HostOut {
+			oldest = min(oldest, h.Level)
+		}
+	}
+	return oldest
+}
+
 // doubt names the acknowledged changes that the intact journal of a shard with few replicas may lack.
 func (f *Findings) doubt(j *journalread.Shard) string {
 	m := f.Map
-	switch {
+	switch oldest := oldestRelease(m); {
 	case !f.intact(j.Witness):
 		return BypassDoubt + "; any later change, if an older release ran"
-	case m.Level != 0 && !m.Supports(topology.Level4):
+	case oldest != 0 && oldest < witnessesSince:
 		return "later changes, if a host of an older release led the shard"
 	case m.Shards[j.ID].Overridden != 0 && !m.Restore.Created.IsZero():
 		return "what an earlier rollback or recovery of the shard dropped"
@@ -303,7 +318,7 @@ const BypassDoubt = "later changes such as deletes or revoked access, if the dis
 // doubtBypass comes last, so that it hides no other doubt.
 func (f *Findings) doubtBypass() {
 	for i := range f.Shards {
-		if sh := &f.Shards[i]; sh.Exact && len(f.Map.Disks) > 1 && !f.Map.Supports(topology.Level6) {
+		if sh := &f.Shards[i]; sh.Exact && len(f.Map.Disks) > 1 && oldestRelease(f.Map) < bypassMarkersSince {
 			sh.Exact, sh.Doubt = false, BypassDoubt
 		}
 	}

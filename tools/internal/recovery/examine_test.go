@@ -142,14 +142,15 @@ func TestWhenTheJournalOfASingleReplicaIsExact(t *testing.T) {
 		change func(c *cluster, f *Findings)
 		doubt  string
 	}{
-		"an older release":  {func(_ *cluster, f *Findings) { f.Map.Level = topology.Level3 }, "a host of an older release"},
+		"an older release":  {func(_ *cluster, f *Findings) { f.Map.Level = 3 }, "a host of an older release"},
 		"this release":      {func(_ *cluster, f *Findings) { f.Map.Level = topology.Level6 }, ""},
-		"no bypass markers": {func(_ *cluster, f *Findings) { f.Map.Level = topology.Level5 }, BypassDoubt},
+		"no bypass markers": {func(_ *cluster, f *Findings) { f.Map.Level = 5 }, BypassDoubt},
+		"a host that has not started since the upgrade": {func(_ *cluster, f *Findings) { f.Map.Hosts[0].Level = 5 }, BypassDoubt},
 		"no bypass markers, and one disk": {func(_ *cluster, f *Findings) {
-			f.Map.Level, f.Map.Disks = topology.Level4, f.Map.Disks[:1]
+			f.Map.Level, f.Map.Disks = 4, f.Map.Disks[:1]
 		}, ""},
 		"no bypass markers, and a later object": {func(c *cluster, f *Findings) {
-			f.Map.Level, f.lastWrite = topology.Level5, c.now.Add(time.Second)
+			f.Map.Level, f.lastWrite = 5, c.now.Add(time.Second)
 		}, "objects were written until"},
 		"an earlier recovery": {func(_ *cluster, f *Findings) {
 			f.Map.Shards[1].Overridden, f.Map.Restore.Created = 5, topology.KeepAll

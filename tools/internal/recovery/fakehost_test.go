@@ -155,9 +155,6 @@ func (h fakeHost) Backup(ctx context.Context, req wire.BackupRequest) (reply wir
 	if err := h.enter(ctx, fmt.Sprintf("%s %d h%d", stepNames[req.Step], req.Shard, h.id)); err != nil {
 		return reply, err
 	}
-	if c.olderRelease[h.id] && req.Step >= wire.BackupRetired {
-		return reply, hostError(ashlar.Invalid)
-	}
 	switch req.Step {
 	case wire.BackupPosition:
 		return h.position(req.Shard)
@@ -198,8 +195,6 @@ func (h fakeHost) position(shard ashlar.ShardID) (wire.BackupReply, error) {
 		return wire.BackupReply{}, nil
 	case v == nil:
 		return wire.BackupReply{}, hostError(ashlar.NotFound)
-	case h.c.olderRelease[h.id]:
-		return wire.BackupReply{Index: v.last}, nil
 	default:
 		return wire.BackupReply{Index: v.last, Page: v.Page()}, nil
 	}

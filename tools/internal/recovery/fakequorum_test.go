@@ -67,7 +67,7 @@ func (q fakeQuorum) Invoke(ctx context.Context, _ string, request, reply any, _ 
 	switch reply := reply.(type) {
 	case *secure.StatusReply:
 		reply.Status, err = respond("status", func() any {
-			st := health.Status{Codes: c.codes, Versions: c.builds}
+			st := health.Status{Codes: c.codes}
 			st.Placement.Leader = "p1"
 			return st
 		})
@@ -205,16 +205,14 @@ func (q fakeQuorum) continueFrom(id ashlar.ShardID, survivor ashlar.ReplicaID) e
 	c := q.c
 	v := c.replicas[slices.IndexFunc(c.replicas, func(v *heldReplica) bool { return v.ID == survivor })]
 	sh := topology.Shard{Replicas: []topology.Replica{v.Replica}, Survivor: survivor, Moved: c.m.Epoch + 1}
-	if c.m.Supports(topology.Level4) {
-		sh.Overridden = sh.Moved
-	}
+	sh.Overridden = sh.Moved
 	if err := q.restart(id, sh); err != nil {
 		return err
 	}
 	first := c.newSession()
 	if v.horizon != nil {
 		c.lineages[id] = v.horizon.Continue(slices.Clone(v.Lineage), first)
-	} else if !c.olderRelease[v.Host] {
+	} else {
 		c.lineages[id] = append(slices.Clone(v.Lineage), journal.Handover{From: journal.Mark{Session: v.Applied.Session, Index: v.Reach}, To: first})
 	}
 	c.later(electionTakes, func() {

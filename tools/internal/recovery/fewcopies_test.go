@@ -79,7 +79,7 @@ func TestTheDoubtBelowLevel6HidesNoOther(t *testing.T) {
 		withCluster(t, fmt.Sprint(offline, " disks are missing"), func(c *cluster) {
 			c.m.Shards[1].Replicas = c.m.Shards[1].Replicas[:1]
 			c.objects.keepWitness().put("a")
-			c.m.Level = topology.Level5
+			c.m.Hosts[0].Level = 5
 			for i := range offline {
 				c.m.Host(ashlar.HostID(3 - i)).State = topology.HostDown
 			}
@@ -93,7 +93,7 @@ func TestTheDoubtBelowLevel6HidesNoOther(t *testing.T) {
 		withCluster(t, want, func(c *cluster) {
 			c.m.Shards[1].Replicas = c.m.Shards[1].Replicas[:1]
 			c.objects.keepWitness().put("a")
-			c.m.Level = topology.Level5
+			c.m.Hosts[0].Level = 5
 			f, k := &Findings{Map: c.m}, &fork{others: !copied}
 			j, err := c.set().Shard(c.Context(), 1)
 			must(c.T, err)

@@ -38,7 +38,7 @@ const olderMapWarning = "the cluster map is from before the first split or move 
 
 func unsearchedLoss(id ashlar.ShardID) string {
 	return fmt.Sprintf("neither the journal nor the rows of shard %d can be read completely, so a split or move cannot be ruled out, "+
-		"and older objects may be missing. Unless that shard serves or is recovered too, hosts of version 1 or 2 are excluded permanently", id)
+		"and older objects may be missing", id)
 }
 
 // splitSearch looks at rows. It is safe for concurrent use.
@@ -134,15 +134,15 @@ func (r *Run) searchForSplits(ctx context.Context, f *Findings) error {
 	return err
 }
 
-// recordSplits tells the quorum what searchForSplits has found. The quorum declines while it cannot rule out an
-// older release. The recovery goes on then: it uses the map of its findings, and a later one searches again.
+// recordSplits tells the quorum what searchForSplits has found. The quorum declines until an upgrade
+// is complete. The recovery goes on then: it uses the map of its findings, and a later one searches again.
 func (r *Run) recordSplits(ctx context.Context, f *Findings) error {
 	if !f.Map.PartitionsMoved || r.Place.Map().PartitionsMoved {
 		return nil
 	}
 	err := r.Place.BeginPartitionMoves(ctx)
 	if ashlar.Is(err, ashlar.Denied) {
-		warning := fmt.Sprintf("the placement quorum does not record that partitions have moved, so add no host of version 1 or 2: %v", err)
+		warning := fmt.Sprintf("the placement quorum does not record yet that partitions have moved: %v", err)
 		f.Warnings = append(f.Warnings, warning)
 		r.list("Warning", []string{warning})
 		return nil

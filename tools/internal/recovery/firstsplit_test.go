@@ -78,7 +78,7 @@ func TestSplitsAreRepairedIfTheQuorumDeclinesToRecordThem(t *testing.T) {
 			report := c.mustRun(command{accept: true})
 			c.expectRepaired(d, report, nil)
 			c.expectOutput("p2 is offline")
-			expectLines(c.T, "warnings", report.Warnings, olderMapWarning, "a gateway of an older release", "p2 is offline")
+			expectLines(c.T, "warnings", report.Warnings, olderMapWarning, "p2 is offline")
 		})
 	}
 }

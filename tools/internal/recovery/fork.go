@@ -151,7 +151,7 @@ func (r *Run) resumedFork(m *topology.Map, newest Shard, replicas []replica) *fo
 	if !newest.lacksCheckpoint() && newest.journal.EndSession() >= k.At.To {
 		served = !slices.ContainsFunc(newest.journal.Lineage().Open(), func(h journal.Handover) bool { return h.To == k.At.To && !h.Imported })
 	}
-	mayBeLater := func(v replica) bool { return v.Applied.Session == 0 || v.Applied.Session >= k.At.To } // an older release does not say
+	mayBeLater := func(v replica) bool { return v.Applied.Session == 0 || v.Applied.Session >= k.At.To } // a replica from before the journal has no session
 	inDoubt := m.Shards[id].Import.IsZero() && (newest.Damaged || slices.ContainsFunc(replicas, mayBeLater))
 	if !r.forksSaved[id] && (served || inDoubt) {
 		return nil
@@ -493,7 +493,7 @@ func (f *Findings) journalRows(ctx context.Context, j *journalread.Shard) rowSou
 
 // replicaRows reads the rows that a replica would have as a survivor, which commits its entire log.
 func (r *Run) replicaRows(ctx context.Context, id ashlar.ShardID, v replica) rowSource {
-	if v.Applied.Session == 0 { // an older release offers only what it has applied
+	if v.Applied.Session == 0 { // from before the journal
 		return r.pinnedRows(ctx, id, v, wire.BackupPinFollower)
 	}
 	return r.pinnedRows(ctx, id, v, wire.BackupPinLog)

@@ -219,7 +219,6 @@ func (h *history) saveMap(m *topology.Map) *history {
 // keepWitness makes responses wait for the journal from now on.
 func (h *history) keepWitness() *history {
 	h.link.Witnessed = true
-	h.c.m.Level = topology.Level6
 	for i := range uint8(3) {
 		owner := ashlar.Owner{Bucket: ashlar.JournalBucket(), Key: journal.WitnessKey(h.shard)}
 		h.c.stripes = append(h.c.stripes, &storedStripe{id: stripeIDOf(owner), owner: owner, copy: i})

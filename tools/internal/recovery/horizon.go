@@ -23,7 +23,7 @@ func horizonOf(ctx context.Context, set *journalread.Set, id ashlar.ShardID, rep
 	sessions := set.Sessions(id)
 	known := slices.Clone(sessions)
 	for _, v := range replicas {
-		if v.Applied.Session != 0 { // an older release does not say
+		if v.Applied.Session != 0 { // a replica from before the journal has no session
 			known = append(known, v.Applied.Session)
 			seen.Lineages = append(seen.Lineages, v.Lineage)
 			seen.Marks = append(seen.Marks, journal.Mark{Session: v.Applied.Session, Term: v.Applied.Term, Index: v.Reach})
@@ -80,21 +80,13 @@ func (r *Run) continueFromReplica(ctx context.Context, sh *Shard, run ashlar.ID,
 		}
 		request := append(binary.LittleEndian.AppendUint64(nil, uint64(v.ID)), seen...)
 		_, err = r.ask(ctx, v.Host, wire.BackupRequest{Shard: sh.Shard, Step: wire.BackupHorizon, Start: request})
-		if err != nil && !ashlar.Is(err, ashlar.Invalid) { // an older release keeps no lineage
+		if err != nil {
 			return 0, fmt.Errorf("its %s cannot be prepared: %w", sh.Source, err)
 		}
-		blind = err == nil // with a stored horizon, the map need not abandon anything
+		blind = true // with a stored horizon, the map need not abandon anything
 	}
 	if listed {
 		v.Host = 0 // ContinueFrom wants the host only of a replica that the map lacks
 	}
 	return r.Place.ContinueFrom(ctx, sh.Shard, run, v, blind)
-}
-
-// warnOfOlderRelease says what a service of version 4 or older means for the horizon.
-func (f *Findings) warnOfOlderRelease() {
-	if len(f.Shards) > 0 && f.Map.Level != 0 && !f.Map.Supports(topology.Level5) {
-		f.Warnings = append(f.Warnings, "a service runs an older release, so newer changes on disks and replicas that are offline now "+
-			"may not be recognized when they return: bring those back first, or upgrade all services first if the offline hosts are upgraded already")
-	}
 }

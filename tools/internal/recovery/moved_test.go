@@ -109,7 +109,6 @@ func record(t *testing.T, script string) (commits []recordedCommit) {
 			case 's':
 				err = errors.Join(s.SplitPartition(ctx, "m", strings.Count(word, "1")), s.Relocate(ctx, b.ID))
 			case 'r':
-				m.Level = topology.Level5
 				err = errors.Join(s.SplitPartitionByRange(ctx, "m", 0), s.Relocate(ctx, b.ID))
 			case 'g':
 				err = errors.Join(s.MovePartition(ctx, "m", 0, 1), s.Relocate(ctx, b.ID), s.MovePartition(ctx, "m", 1, 1), s.Relocate(ctx, b.ID))
@@ -413,24 +412,6 @@ func TestALostEndOfTheDirectoryIsFoundAfterACheckpoint(t *testing.T) {
 			c.replayLosing(0, commits, func(i int) bool { return i >= end })
 			c.mustReject(command{}, "")
 			c.expectOutput("its end is lost")
-		})
-	}
-}
-
-func TestOlderGatewaysAreNamedBeforeSplitsAreRepaired(t *testing.T) {
-	commits := record(t, "+a >1 +b")
-	for _, test := range []struct {
-		level topology.Level
-		lost  string
-		want  bool
-	}{{topology.Level4, ">1", true}, {topology.Level4, "", false}, {topology.Level5, ">1", false}} {
-		withCluster(t, fmt.Sprint(test), func(c *cluster) {
-			c.m.Level = test.level
-			c.replayCommits(commits, func(i int) bool { return commits[i].step == test.lost })
-			_, err := c.run(command{accept: true, dryRun: true})
-			if !errors.Is(err, ErrDryRun) || strings.Contains(c.out, "stop or upgrade the gateways") != test.want {
-				c.Errorf("%v\n%s", err, c.out)
-			}
 		})
 	}
 }

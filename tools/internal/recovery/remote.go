@@ -24,7 +24,7 @@ import (
 const (
 	disksPath = "/recover/1/disks"
 	piecePath = "/recover/1/piece/"
-	partPath  = "/recover/1/part/" // version 5 lacks it
+	partPath  = "/recover/1/part/"
 	// callMax bounds the transfer of one piece, listMax that of a server's list.
 	callMax = time.Minute
 	listMax = 30 * time.Minute

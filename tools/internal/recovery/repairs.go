@@ -76,14 +76,6 @@ func (r *Run) saveRepair(ctx context.Context, f *Findings) error {
 	return writeJSON(p.path+".json", p)
 }
 
-// warnOfOlderGateways says what a gateway of version 4 or older means for a repair.
-func (f *Findings) warnOfOlderGateways() {
-	if slices.ContainsFunc(f.Shards, Shard.startsRepair) && f.Map.PartitionsMoved && !f.Map.Supports(topology.Level5) {
-		f.Warnings = append(f.Warnings, "a gateway of an older release does not wait for the repair of splits and moves, and can lose writes by completing one: "+
-			"stop or upgrade the gateways of such releases until the recovery has ended")
-	}
-}
-
 // repairFiles returns the paths of the saved repairs that have a suffix.
 func (r *Run) repairFiles(m *topology.Map, suffix string) (paths []string) {
 	entries, _ := os.ReadDir(r.WorkDir) // it may not exist

@@ -83,8 +83,6 @@ type Run struct {
 
 	DryRun, AcceptDataLoss, AcceptMissingKeys bool
 
-	// status asks the quorum. It is nil outside Recover.
-	status   func() (health.Status, error)
 	prepared *Findings
 	// These were printed: all problems and steps, and the last findings with their plan.
 	steps          []Step
@@ -154,7 +152,6 @@ func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, er
 			return nil, err
 		}
 	}
-	r.status = func() (health.Status, error) { return r.Place.Status(ctx) }
 	switch last := r.load(m); {
 	case m.Formed():
 		return r.recoverShards(ctx, shards, last)
@@ -164,9 +161,6 @@ func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, er
 		return nil, reject("the quorum is restoring metadata that is not in %s. Run the interrupted command again on its server. "+
 			"To start over, stop all services, delete only `etcd` in each placement member's directory, and start the members", r.WorkDir)
 	case m.Restore.Importing:
-		if err := r.checkGateways(m, nil); err != nil {
-			return nil, err
-		}
 		r.say("Continuing the interrupted recovery of cluster %q.", last.Cluster)
 		if r.DryRun {
 			return nil, ErrDryRun
@@ -185,9 +179,6 @@ func (r *Run) Recover(ctx context.Context, shards []ashlar.ShardID) (*Report, er
 		}
 	}
 	if err := r.checkNoDaemons(ctx); err != nil { // again, because daemons take a moment to find a new quorum
-		return nil, err
-	}
-	if err := r.checkGateways(r.prepared.Map, nil); err != nil { // Prepare may have run without the quorum
 		return nil, err
 	}
 	return r.restore(ctx, r.prepared)
@@ -415,7 +406,6 @@ func (r *Run) consent(f *Findings, plan ...string) error {
 	}
 	f.check()
 	f.doubtBypass()
-	f.warnOfOlderGateways()
 	r.findings, r.plan = f, plan
 	r.say("")
 	f.render(r.out())
@@ -430,7 +420,7 @@ func (r *Run) consent(f *Findings, plan ...string) error {
 		return reject("nothing was changed, because data may be lost: %s\nBring back what is missing, also disks that an old daemon.toml lacks, or continue with --accept-data-loss. "+
 			"In `ashlar recover`, that also returns keys whose newest content is lost to their earlier content", f.Losses[0])
 	}
-	return r.checkGateways(cmp.Or(f.newerMap, f.Map), f.Shards)
+	return nil
 }
 
 func (r *Run) list(label string, lines []string) {

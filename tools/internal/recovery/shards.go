@@ -131,7 +131,6 @@ func (r *Run) recoverShards(ctx context.Context, wanted []ashlar.ShardID, last *
 	r.noteSavedForks(f.Map, f)
 	r.noteAbandoned(f, f.Map, f.newerMap)
 	r.noteTakeOver(f, f.Map)
-	f.warnOfOlderRelease()
 	if err := r.consent(f, append(plan, "Compare the rows with the disks. Pieces without a row are kept.")...); err != nil {
 		return nil, err
 	}

@@ -36,7 +36,7 @@ func (v replica) source(id ashlar.ShardID) Shard {
 // reaches reports whether the replica has a session's changes up to a log index. The log of an earlier
 // session can be longer without them: a leader that was cut off has entries that were never committed.
 func (v replica) reaches(session, index uint64) bool {
-	return v.Reach >= index && (v.Applied.Session == 0 || v.Applied.Session >= session) // an older release does not say
+	return v.Reach >= index && (v.Applied.Session == 0 || v.Applied.Session >= session) // a replica from before the journal has no session
 }
 
 // end returns how far the replica is with its entire log.
@@ -96,10 +96,10 @@ func (f *Findings) retiredReplicas(ctx context.Context, ask askFunc, id ashlar.S
 			continue
 		}
 		reply, err := ask(ctx, h.ID, wire.BackupRequest{Shard: id, Step: wire.BackupRetired})
-		if err != nil && !ashlar.Is(err, ashlar.Invalid) { // an older release keeps none
+		if err != nil {
 			return nil, fmt.Errorf("host %s does not say what it has of shard %d: %w", h.Name, id, err)
 		}
-		if err == nil && reply.Index != 0 {
+		if reply.Index != 0 {
 			v := topology.Replica{ID: ashlar.ReplicaID(reply.Index), Host: h.ID}
 			all = append(all, replica{Replica: v, ReplicaPosition: wire.PositionOf(reply), hostName: h.Name, retired: true})
 		}

@@ -120,20 +120,6 @@ func TestAShardContinuesFromItsNewestSource(t *testing.T) {
 			h.snapshot().putUnjournaled("x", "y").unlistedOn(2, forgottenID).Applied.Session = 0
 			return outcome{shards: []Shard{h.trim().inReplica(1)}, plan: []string{continueStep(1)}, orders: "mark, continue 1 from 11, finish", rows: "a"}
 		},
-		"a replica of an older release": func(c *cluster) outcome {
-			c.olderRelease[2], c.m.Level = true, topology.Level4
-			c.objects.put("a").replicaOn(2)
-			return outcome{shards: []Shard{c.objects.inBoth(2)}, plan: []string{continueStep(2)},
-				warnings: []string{"a service runs an older release"}, orders: "mark, continue 1 from 12, finish", rows: "a"}
-		},
-		"an old copy of an older release, and no checkpoint": func(c *cluster) outcome {
-			c.olderRelease[2] = true
-			c.objects.put("a").replicaOn(2)
-			sh := c.objects.inReplica(2)
-			c.objects.put("b").loseCheckpoints()
-			return outcome{shards: []Shard{sh}, plan: []string{continueStep(2)},
-				losses: []string{"its replicas are old copies"}, orders: "mark, continue 1 from 12 and abandon all else, finish", rows: "a"}
-		},
 		"replicas that were rolled back": func(c *cluster) outcome {
 			c.objects.put("a").replicaOn(2)
 			c.shardStates[1] = health.Shard{JournalNewer: true}

@@ -21,7 +21,6 @@ import (
 
 	"ashlar"
 	"ashlar/placement/topology"
-	secure "ashlar/placement/wire"
 )
 
 func (r *Run) unfinishedFile(m *topology.Map) string {
@@ -104,34 +103,6 @@ func (r *Run) repairsSplits(m *topology.Map) bool {
 	return len(r.repairFiles(m, ".rows")) > 0 || m.PartitionsMoved && (len(r.repairFiles(m, ".json")) > 0 || r.directoryForked(m))
 }
 
-// checkGateways rejects a recovery with splits to repair while a gateway runs that would not wait for that.
-// It is not called if all shards serve already: finishing the recovery then ends the danger.
-func (r *Run) checkGateways(m *topology.Map, shards []Shard) error {
-	if r.status == nil || !r.repairsSplits(m) && !(m.PartitionsMoved && slices.ContainsFunc(shards, Shard.startsRepair)) {
-		return nil
-	}
-	st, err := r.status()
-	if err != nil {
-		return err
-	}
-	var older []string
-	for _, v := range st.Versions {
-		if v.FeatureLevel < topology.Level5 {
-			older = append(older, v.Services[string(secure.RoleGateway)]...)
-		}
-	}
-	if len(older) == 0 && (m.Supports(topology.Level5) || r.AcceptDataLoss) {
-		return nil
-	}
-	if len(older) == 0 { // the status lacks a gateway that is not connected to a member
-		return reject("nothing was changed, because not all services are known to be upgraded, and a gateway of version 4 or older can lose writes " +
-			"by completing a split or move before it is repaired.\nMake sure that none runs, and continue with --accept-data-loss")
-	}
-	slices.Sort(older)
-	return reject("nothing was changed, because gateways of version 4 or older can lose writes by completing a split or move before it is repaired: %s.\n"+
-		"Upgrade them, or stop them until the recovery has ended, and run the command again", strings.Join(slices.Compact(older), ", "))
-}
-
 // writeUnfinished names this recovery in WorkDir, with the id of an earlier run if there is one.
 // It replaces the accepted findings, unless a is nil.
 func (r *Run) writeUnfinished(m *topology.Map, a *accepted) (u topology.Unfinished, err error) {
@@ -198,21 +169,14 @@ func (r *Run) postpone(ctx context.Context) error {
 
 func (r *Run) mark(ctx context.Context, own topology.Unfinished) error {
 	_, err := r.Place.MarkUnfinished(ctx, own)
-	switch {
-	case ashlar.Is(err, ashlar.Denied):
+	if ashlar.Is(err, ashlar.Denied) {
 		return Refusal(err.Error())
-	case ashlar.Is(err, ashlar.Invalid):
-		r.say("Warning: the placement leader runs an older release, so the status will not show it if this command is interrupted. Run it again on this server then.")
-		return nil
 	}
 	return err
 }
 
 func (r *Run) clearUnfinished(ctx context.Context, u topology.Unfinished) error {
 	epoch, err := r.Place.ClearUnfinished(ctx, u)
-	if ashlar.Is(err, ashlar.Invalid) { // a leader of an older release has no such record
-		return nil
-	}
 	if err == nil {
 		_, err = r.Place.Wait(ctx, func(m *topology.Map) bool { return m.Epoch >= epoch })
 	}

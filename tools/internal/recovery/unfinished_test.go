@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/placement/health"
 	"ashlar/placement/topology"
 )
 
@@ -280,21 +279,6 @@ func TestAnUnavailableShardPostponesTheLastSteps(t *testing.T) {
 	})
 }
 
-func TestALeaderOfAnOlderReleaseNamesNoRecovery(t *testing.T) {
-	withCluster(t, "", func(c *cluster) {
-		want := forgottenJournal(c)
-		c.before = func(call string) error {
-			if call == "mark" || call == "finish" {
-				return ashlar.E("quorum", "", ashlar.Invalid, errInjected)
-			}
-			return nil
-		}
-		c.mustRun(command{})
-		c.expectOutput("Warning: the placement leader runs an older release")
-		c.expectRecovered(want)
-	})
-}
-
 func TestAnOrderThatTheQuorumDeniesIsARefusal(t *testing.T) {
 	for call, test := range map[string]struct {
 		prepare disaster
@@ -335,102 +319,6 @@ func TestARunWithoutAnUnavailableShardChangesNothing(t *testing.T) {
 		c.expectOutput("The metadata has been recovered already.")
 		c.expectOrders("")
 	})
-}
-
-// runs adds services of a feature level to the status.
-func (c *cluster) runs(level topology.Level, role string, names ...string) {
-	c.builds = append(c.builds, health.Version{FeatureLevel: level, Services: map[string][]string{role: names}})
-}
-
-func TestNoSplitIsRepairedBesideAGatewayThatDoesNotWait(t *testing.T) {
-	const named = "before it is repaired: g1, g2, g3.\nUpgrade them, or stop them"
-	startOlder := func(c *cluster) {
-		c.runs(topology.Level4, "gateway", "g2", "g3")
-		c.runs(topology.Level3, "gateway", "g1")
-	}
-	gap := func(c *cluster) {
-		c.m.PartitionsMoved = true
-		c.objects.put("a").putUnjournaled("b").put("c")
-	}
-	fork := func(c *cluster) {
-		c.m.PartitionsMoved = true
-		twoShardsDiverge(c)
-	}
-	for name, prepare := range map[string]func(*cluster){
-		"a gap":                   gap,
-		"a fork of the directory": fork,
-		"a split that only the map on the disks knows": func(c *cluster) {
-			gap(c)
-			c.saveNewerMap()
-			c.m.PartitionsMoved = false
-		},
-	} {
-		withCluster(t, name, func(c *cluster) {
-			prepare(c)
-			startOlder(c)
-			c.mustReject(command{accept: true, dryRun: true}, named)
-			c.mustReject(command{accept: true}, named)
-			if len(c.files("recovered-history-*")) > 0 {
-				c.Errorf("it leaves %q", c.files("*"))
-			}
-			c.builds = nil
-			c.runs(topology.Level5, "gateway", "g1")
-			c.runs(topology.Level4, "storage", "h1")
-			c.mustRun(command{accept: true})
-		})
-	}
-	for level, needsConsent := range map[topology.Level]bool{topology.Level4: true, topology.Level5: false} {
-		withCluster(t, fmt.Sprint("the status lacks it at level ", level), func(c *cluster) {
-			c.m.Level, c.m.PartitionsMoved = level, true
-			own := c.directory.snapshot()
-			c.directory.put("#1")
-			own.lead().put("#2").replicaOn(1)
-			delete(c.stores, 0)
-			if needsConsent {
-				c.mustReject(command{}, "Make sure that none runs")
-			}
-			expectLines(c.T, "losses", c.mustRun(command{accept: needsConsent}).Losses)
-		})
-	}
-	withCluster(t, "it starts while the journal is read", func(c *cluster) {
-		gap(c)
-		c.on("read", func() error {
-			c.before = nil
-			startOlder(c)
-			return nil
-		})
-		c.mustReject(command{accept: true}, named)
-	})
-	withCluster(t, "it starts before a repeated run", func(c *cluster) {
-		fork(c)
-		c.interruptAt("imported 1")
-		startOlder(c)
-		c.mustReject(command{accept: true}, named)
-	})
-	for name, prepare := range map[string]func(*cluster){
-		"unless no partition has split": func(c *cluster) {
-			gap(c)
-			c.m.PartitionsMoved = false
-		},
-		"unless the journal is intact": func(c *cluster) {
-			c.m.PartitionsMoved = true
-			c.objects.put("a", "c")
-		},
-		"unless the shards serve already": func(c *cluster) {
-			gap(c)
-			c.interruptAt(beforeAdding)
-		},
-	} {
-		withCluster(t, name, func(c *cluster) {
-			prepare(c)
-			startOlder(c)
-			c.mustRun(command{accept: true})
-			c.expectRows("a c")
-			if !c.m.Restore.Unfinished.ID.IsZero() {
-				c.Error("the recovery is unfinished")
-			}
-		})
-	}
 }
 
 func TestTheMapNamesARecoveryThatCannotCheckTheBuckets(t *testing.T) {

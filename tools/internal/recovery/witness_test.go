@@ -10,7 +10,7 @@ import (
 
 func TestOnlyItsOwnMissingDiskExcusesACopyOfTheWitness(t *testing.T) {
 	m := &topology.Map{
-		Level: topology.Level6, Hosts: []topology.Host{{ID: 1}}, Shards: []topology.Shard{{}},
+		Level: topology.Level6, Hosts: []topology.Host{{ID: 1, Level: topology.Level6}}, Shards: []topology.Shard{{}},
 		Groups:   []topology.Group{{Disks: []topology.DiskNum{0, 1, 2}, Fills: []topology.Fill{{Position: 1, From: 3}}}},
 		Settings: topology.Settings{Large: ashlar.Code{K: 1, M: 2}, Small: ashlar.Code{K: 1, M: 2}},
 	}

@@ -16,7 +16,6 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/store"
@@ -183,7 +182,7 @@ func (l *Log) store(ctx context.Context, s audit.Settings, b *audit.Batch, lines
 	b.LockedUntil = l.Now().UTC().AddDate(0, 0, s.Days).Truncate(time.Second)
 	// The object's row is on another shard than the reference to it. The write waits for the journal, so
 	// that a recovery cannot keep the reference and lose the object.
-	journaled := withOptions(l.Objects, store.CallOptions{Journaled: l.Map().Supports(topology.Level3)})
+	journaled := withOptions(l.Objects, store.CallOptions{Journaled: true})
 	ctx, cancel := context.WithTimeout(ctx, objectTimeout)
 	defer cancel()
 	if err := journaled.Put(ctx, b, content.Bytes()); err != nil {

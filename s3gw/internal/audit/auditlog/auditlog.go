@@ -5,7 +5,7 @@
 // the head row. Object requests bypass the metadata: each gateway stores them in batches in the
 // audit bucket, and the chain has the hash of each batch. The package knows no HTTP and no policies.
 //
-// All rows but the indexes are JSON, on shard 0. Older releases ignore them. One scan reads 'c' to 'j'.
+// All rows but the indexes are JSON, on shard 0. One scan reads 'c' to 'j'.
 //
 //	'A' 'a'          the names of all audit buckets, present and former
 //	'A' 'b'          the last object whose bucket is known to be marked
@@ -191,7 +191,7 @@ func (l *Log) turn(ctx context.Context, t *job.Turn) error {
 	}
 	l.overflowing.Store(st.head.Value.Bytes-st.tail.Value.Bytes > 2*l.KeepBytes)
 	l.checkTargets(ctx, st.settings.Value.Notify)
-	_ = l.protect(ctx, st.settings.Value.Bucket) // an older gateway may have named it; the next turn tries again
+	_ = l.protect(ctx, st.settings.Value.Bucket) // the next turn tries again
 	if err = l.archive(ctx, t, st); conflict(err) {
 		return nil
 	}

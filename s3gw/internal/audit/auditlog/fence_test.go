@@ -40,7 +40,7 @@ func (discarding) WriteStripes(_ context.Context, _ wire.WriteRequest, body io.R
 
 func TestAFencedLogFencesItsRowsAndItsBucket(t *testing.T) {
 	inWorld(t, func(w *world) {
-		m := &topology.Map{Epoch: 1, Level: topology.Level4, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1)}
+		m := &topology.Map{Epoch: 1, Level: topology.Level6, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1)}
 		m.Settings = topology.Settings{BucketShards: 1}
 		rows := &optionsByKind{Store: metatest.NewModel()}
 		s := store.New(rows, discarding{}, func() *topology.Map { return m }, store.Options{})

@@ -26,7 +26,8 @@ const MarkValue = "records"
 // Marked reports whether a bucket has MarkSetting.
 func Marked(a *store.Access) bool { return a.Setting(MarkSetting) != nil }
 
-// unmarked are the audit buckets that may lack the mark, because a gateway of version 4 named them.
+// unmarked are the audit buckets that may lack the mark, because version 4 named them.
+// Marking them is step 9 of the migrations (see placement/state).
 type unmarked struct {
 	names sync.Map      // of bucket names
 	found chan struct{} // closed once names has those that the log's rows name

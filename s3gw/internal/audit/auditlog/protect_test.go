@@ -256,3 +256,15 @@ func TestMarked(t *testing.T) {
 		}
 	}
 }
+
+func TestStep9ProtectsAllAuditBucketsAfterAKill(t *testing.T) {
+	inWorld(t, func(w *world) {
+		b := w.upgraded()
+		b.unreadable = "ancient" // the first gateway ends before it has examined this one
+		w.search(w.protecting(b))
+		w.expectMarked(b, "current", "former")
+		b.unreadable = ""
+		w.search(w.protecting(b))
+		w.expectMarked(b, auditBuckets...)
+	})
+}

@@ -17,7 +17,6 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/iam/session"
@@ -36,6 +35,8 @@ type tap struct {
 	meta.Store
 	// old drops the index entries, which version 4 does not write.
 	old bool
+	// killedAt, unless 0, is the first of the commits that all fail.
+	killedAt int
 
 	mu                       sync.Mutex
 	faults                   *rand.Rand
@@ -74,6 +75,9 @@ func (k *tap) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) e
 		return err
 	}
 	k.add(&k.commits, 1)
+	if k.killedAt > 0 && k.commits >= k.killedAt {
+		return ashlar.E("test", "", ashlar.Invalid, nil)
+	}
 	if slices.ContainsFunc(txn.Adds, func(a meta.Add) bool { return bytes.HasPrefix(a.Key, row.LeaseKey("changes ")) }) {
 		k.add(&k.announced, 1)
 	}
@@ -96,10 +100,8 @@ func (s *site) beside(p *providers, cfg signon.Config) (*site, *tap) {
 	return g, k
 }
 
-func (s *site) setLevel(level topology.Level) {
-	s.cluster.Level = level
-	s.cluster.LevelSince++
-}
+// upgrade changes the level as the start of this release does, after which no index counts as complete.
+func (s *site) upgrade() { s.cluster.LevelSince++ }
 
 func (s *site) commit(txn *meta.Txn) {
 	txn.ID = ashlar.RequestID(ashlar.NewID())
@@ -146,7 +148,6 @@ func TestChecksReadOnlyTheUsersThatAreDue(t *testing.T) {
 	var costs []string
 	for _, idle := range []int{20, 2000} {
 		s := newSite(t)
-		s.setLevel(topology.Level4)
 		s.want(s.iam(root, "CreatePolicy", "PolicyName", "limit", "PolicyDocument", denyPut), "<Arn>")
 		cfg := s.config()
 		cfg.OIDC.Policies["limited"] = []string{"limit"} // so that the status looks for paused users
@@ -161,11 +162,10 @@ func TestChecksReadOnlyTheUsersThatAreDue(t *testing.T) {
 			}
 			return k.rows, k.commits, s.asked() - asked
 		}
-		if rows, _, _ := cost(1); rows < 3*idle {
-			t.Errorf("beside version 4, a turn reads %d rows of %d users", rows, idle)
+		if rows, _, _ := cost(1); rows < idle {
+			t.Errorf("the turn that builds the index reads %d rows of %d users", rows, idle)
 		}
-		s.setLevel(topology.Level5)
-		g.turns(3) // builds the index, and checks both
+		g.turns(3) // checks both
 		quietRows, commits, asked := cost(3)
 		if commits != 0 || asked != 0 {
 			t.Errorf("turns without work make %d commits and %d requests", commits, asked)
@@ -233,7 +233,6 @@ func TestTheIndexFindsUsersOfVersion4ToMerge(t *testing.T) {
 		keys := s.duplicate(person, "second")
 		limits["inline policy"](s, person)
 		s.with(func() { s.time, s.down = s.time.Add(revokeWithin), true })
-		s.setLevel(topology.Level5)
 		_ = s.pass(turnEvery) // it builds the index, but confirms neither user
 		s.with(func() { s.down = false })
 		s.wantUsers(person+" Unconfirmed", "second Unconfirmed")
@@ -280,7 +279,7 @@ func TestAFormerStandbyChecksTheUsersThatItReceived(t *testing.T) {
 }
 
 // The model is the listing: after a turn without faults, nobody is due. What varies: sign-ins during
-// turns, removals, a gateway of version 4, recoveries, long pauses, and two gateways that lose
+// turns, removals, upgrades from version 4, recoveries, long pauses, and two gateways that lose
 // requests, responses and their lease.
 func TestNobodyWhoIsDueIsLeftOut(t *testing.T) {
 	for seed := range racetest.Scaled(integrationtest.Scaled[uint64](t, 4, 1), 1) {
@@ -300,7 +299,7 @@ func TestNobodyWhoIsDueIsLeftOut(t *testing.T) {
 			signsIn := r.IntN(2) == 0
 			switch r.IntN(10) {
 			case 0:
-				s.setLevel(topology.Level4 + topology.Level5 - s.cluster.Level)
+				at = old
 			case 1:
 				txn := &meta.Txn{}
 				for _, entry := range s.indexRows()[min(1, len(s.indexRows())):] { // the state may survive
@@ -318,9 +317,6 @@ func TestNobodyWhoIsDueIsLeftOut(t *testing.T) {
 				signsIn = false
 			case 4:
 				s.with(func() { s.time = s.time.Add(checkEvery) })
-			}
-			if s.cluster.Level == topology.Level4 {
-				at = old
 			}
 			if r.IntN(2) == 0 {
 				tapOne.faults, tapTwo.faults = rand.New(rand.NewPCG(seed, uint64(step))), rand.New(rand.NewPCG(uint64(step), seed))
@@ -342,6 +338,9 @@ func TestNobodyWhoIsDueIsLeftOut(t *testing.T) {
 				}
 			}
 			all.Wait()
+			if at == old {
+				s.upgrade()
+			}
 
 			tapOne.faults, tapTwo.faults = nil, nil
 			s.with(func() { s.time = s.time.Add(turnEvery) }) // a lease that was not released expires
@@ -361,5 +360,33 @@ func TestNobodyWhoIsDueIsLeftOut(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestStep7LeavesNobodyOutAfterAKill(t *testing.T) {
+	halfWay := false
+	for killedAt, complete := 1, false; !complete; killedAt++ {
+		s := newSite(t)
+		old, tapOld := s.beside(s.providers, s.config())
+		tapOld.old = true
+		old.credentials(old.sts("bob", password))
+		s.upgrade()
+		killed, k := s.beside(s.providers, s.config())
+		k.killedAt, killed.jobs.Holder = killedAt, s.jobs.Holder // so that no lease must expire
+		_ = killed.pass(0)
+		index := signonindex.Index{Runner: s.jobs, Account: s.users.Operator().Canonical}
+		listed := func() bool { return len(must(index.All(t.Context(), signonindex.Checks, signonindex.LDAP))) > 0 }
+		complete = must(index.State(t.Context())).Complete
+		halfWay = halfWay || listed() && !complete
+		if complete && !listed() || killedAt > 20 {
+			t.Fatalf("killed at commit %d, the index is complete: %t, and has the user: %t", killedAt, complete, listed())
+		}
+		s.turns(1)
+		if !must(index.State(t.Context())).Complete || !listed() {
+			t.Errorf("killed at commit %d, the next gateway does not complete the index", killedAt)
+		}
+	}
+	if !halfWay {
+		t.Error("no kill came between the entries and the state")
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
 )
 
 func TestFirstSignInAndRenameReadOnlyTheirUsers(t *testing.T) {
@@ -44,7 +43,7 @@ func TestSignInFindsUsersWhateverTheIndexHas(t *testing.T) {
 		"what sign-ins wrote": func(*site) {},
 		"after a recovery":    func(s *site) { dropEntries(s); s.cluster.Generation++ },
 		"after its build":     func(s *site) { dropEntries(s); s.cluster.Generation++; s.turns(1) },
-		"beside version 4":    func(s *site) { dropEntries(s); s.setLevel(topology.Level4) },
+		"after an upgrade":    func(s *site) { dropEntries(s); s.upgrade() },
 		"an outdated entry": func(s *site) {
 			before := &meta.Txn{}
 			for _, r := range slices.DeleteFunc(s.indexRows(), func(r meta.Row) bool { return !isKnown(r) }) {

@@ -11,7 +11,6 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/iam"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/iam/session"
@@ -64,13 +63,13 @@ func (s *site) setSubject(user, subject string) {
 
 // duplicate makes the state that version 4 left after a rename: two users, each with a key.
 func (s *site) duplicate(person, name string) []session.Credentials {
-	s.setLevel(topology.Level4)
 	old := s.keyAs(person, person)
 	subject := must(s.users.Get(s.t.Context(), s.users.Operator(), directory.User, person)).External.Subject
 	s.setSubject(person, "hidden")
 	s.with(func() { s.time = s.time.Add(1) })
 	second := s.keyAs(person, name)
 	s.setSubject(person, subject)
+	s.upgrade()
 	return []session.Credentials{old, second}
 }
 

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"ashlar/placement/topology"
 	"ashlar/s3gw/iam/directory"
 	"ashlar/s3gw/internal/auth/signon"
 )
@@ -237,7 +236,6 @@ func TestRejectedCallbacks(t *testing.T) {
 		"local belongs to another":    claims(object{"preferred_username": "LOCAL"}),
 		"bob belongs to another":      claims(object{"preferred_username": "bob"}),
 		"bob belongs to another id":   claims(object{"preferred_username": "bob", "sub": "2"}), // its id in the directory
-		"feature level 4":             func(s *site, _ url.Values) { s.cluster.Level = topology.Level3 },
 	} {
 		t.Run(want, func(t *testing.T) {
 			s := newSite(t)

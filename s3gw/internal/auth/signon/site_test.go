@@ -66,7 +66,7 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	s := &site{providers: newProviders(t), t: t, rows: metatest.NewModel(), cookies: map[string]*http.Cookie{},
-		cluster: &topology.Map{Epoch: 1, Level: topology.Level5, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1)}}
+		cluster: &topology.Map{Epoch: 1, Level: topology.Level6, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1)}}
 	s.start(s.config())
 	s.want(s.iam(root, "CreatePolicy", "PolicyName", "write", "PolicyDocument", allowWrites), "<Arn>")
 	return s

@@ -7,9 +7,11 @@
 // Each transaction that writes a user also writes its entries, even those that exist. So an entry
 // whose version is unchanged since before its user was read can be retired safely.
 //
-// Older releases write no entries. The index is therefore complete only if the feature level has been 5
-// since before its last build. All rows are on shard 0. The journal leaves them out, so a recovery or
-// restore also requires a build. Package dirindex follows the same rules, but has no order by time.
+// Versions 1 to 4 wrote no entries, so the first build is step 7 of the migrations (see placement/state). The
+// index is complete only if it was built since Map.Level last changed. All rows are on shard 0. The journal
+// leaves them out, so a recovery or restore also requires a build.
+//
+// Package dirindex follows the same rules, but has no order by time.
 package signonindex
 
 import (
@@ -25,7 +27,6 @@ import (
 	"time"
 
 	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/store/row"
 )
@@ -36,7 +37,7 @@ const (
 
 	format   = 2
 	pageRows = 1000
-	// rebuildAfter bounds the effect of an older gateway that the placement quorum never saw.
+	// rebuildAfter bounds the effect of a missing entry.
 	rebuildAfter = 24 * time.Hour
 )
 
@@ -123,7 +124,6 @@ type Index struct {
 // State says whether an index can be used.
 type State struct {
 	Complete bool
-	// BuildDue is false while an older release runs.
 	BuildDue bool
 
 	next      build
@@ -139,7 +139,7 @@ type build struct {
 // State reads the state.
 func (x Index) State(ctx context.Context) (State, error) {
 	m := x.Map()
-	if !m.Supports(topology.Level5) {
+	if m == nil {
 		return State{}, nil
 	}
 	s := State{
@@ -234,7 +234,7 @@ func (x Index) Reread(ctx context.Context, f Found) (Found, bool) {
 }
 
 // Retire removes an entry, unless it was written again since it was read. The entries that its user
-// has instead normally exist; writing them repairs what an older gateway has left out.
+// has instead normally exist; writing them repairs any that is missing.
 func (x Index) Retire(ctx context.Context, old Found, instead []Entry) error {
 	key := old.key(x.Account)
 	txn := &meta.Txn{Conds: []meta.Cond{{Key: key, Kind: meta.CondVersion, Version: old.version}}, Deletes: [][]byte{key}}

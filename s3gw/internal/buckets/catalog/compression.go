@@ -2,12 +2,10 @@ package catalog
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/metadata/storeerr"
 	"ashlar/s3gw/store/row"
 )
@@ -17,10 +15,6 @@ const (
 	CompressionOn  = "zstd"
 	compressionOff = "off"
 )
-
-// errCompressionLevel is Unavailable, because a new cluster has its level only after some seconds.
-var errCompressionLevel = ashlar.E("store", "", ashlar.Unavailable, errors.New("compression needs feature level 5, because older releases cannot read compressed objects: "+
-	"complete the upgrade, and start what is offline; `ashlar status` names those services"))
 
 // Compresses reports whether new content of a bucket with these settings is compressed.
 func Compresses(settings []*row.Setting) bool {
@@ -34,14 +28,12 @@ func (b *Bucket) Compresses() bool { return Compresses(b.Row.Settings) }
 func (b *Bucket) MayHoldCompressed() bool { return b.Row.MayHoldCompressed() }
 
 // SetCompression switches the compression of new content on or off. A bucket that never had it
-// keeps a record that older releases can read. Errors: ErrNoSuchBucket; kinds besides: Unavailable.
+// keeps its record as it is. Errors: ErrNoSuchBucket; kinds besides: Unavailable.
 func (c *Catalog) SetCompression(ctx context.Context, name string, on bool) error {
 	return storeerr.Wrap("set compression", name, c.Change(ctx, name, func(b *Bucket, rec *row.Bucket) error {
 		switch {
 		case !b.MayHoldCompressed() && !on:
 			return nil
-		case !b.MayHoldCompressed() && !c.DB.Maps().Supports(topology.Level5):
-			return errCompressionLevel
 		case on:
 			return PutSetting(rec, row.SettingCompression, []byte(CompressionOn))
 		}

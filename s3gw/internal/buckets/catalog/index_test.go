@@ -85,11 +85,8 @@ func TestBucketIndex(t *testing.T) {
 		Want(t, old.DeleteBucket(ctx, "a"), nil)
 		Want(t, old.CreateBucket(ctx, "you", "a", ""), nil)
 		expect("an id that the index lacks is not taken for gone", "c", false, nameOf("c"))
-		cluster.Level = topology.Level3
-		build()
-		expect("during a rollback", "b c", false, mine)
-		cluster.Level, cluster.LevelSince = topology.Level4, 9
-		expect("after a rollback", "b c", false, mine)
+		cluster.LevelSince = 9
+		expect("after an upgrade", "b c", false, mine)
 		build()
 		expect("after the next build", "b c", true, mine)
 		expect("sources after it", "b", true, sources)
@@ -104,5 +101,46 @@ func TestBucketIndex(t *testing.T) {
 		expect("after a recovery", "b c", false, mine)
 		synctest.Wait()
 		expect("that listing started a build", "b c", true, mine)
+	})
+}
+
+// killedAfterAPage fails all commits from the second page of index entries on.
+type killedAfterAPage struct {
+	meta.Store
+	pages int
+}
+
+func (k *killedAfterAPage) Commit(ctx context.Context, shard ashlar.ShardID, txn *meta.Txn) error {
+	if len(txn.Puts) > 100 {
+		k.pages++
+	}
+	if k.pages > 1 {
+		return ashlar.E("test", "", ashlar.Invalid, nil)
+	}
+	return k.Store.Commit(ctx, shard, txn)
+}
+
+func TestStep6HidesNoBucketAfterAKill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, m := t.Context(), &readTally{Store: metatest.NewModel()}
+		old, killed := store.New(unindexed{m.Store}, nil, ClusterMap, store.Options{}), &killedAfterAPage{Store: m.Store}
+		for i := range 700 { // each has two entries, so a build has two pages
+			Want(t, old.CreateBucket(ctx, "you", fmt.Sprint(i), ""), nil)
+		}
+		Want(t, old.CreateBucket(ctx, "me", "last", ""), nil)
+		_, err := store.New(killed, nil, ClusterMap, store.Options{}).IndexBuilder().Round(ctx)
+		if killed.pages < 2 {
+			t.Fatalf("the build has ended after %d pages: %v", killed.pages, err)
+		}
+		s := store.New(m, nil, ClusterMap, store.Options{})
+		for _, indexed := range []bool{false, true} {
+			m.rows.Store(0)
+			if list, _, err := s.ListBuckets(ctx, "me", "", "", 0); err != nil || len(list) != 1 || indexed != (m.rows.Load() <= 40) {
+				t.Errorf("%d buckets in %d rows: %v", len(list), m.rows.Load(), err)
+			}
+			time.Sleep(time.Hour) // the lease of the killed gateway ends
+			_, err := s.IndexBuilder().Round(ctx)
+			Want(t, err, nil)
+		}
 	})
 }

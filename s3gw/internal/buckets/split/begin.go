@@ -18,9 +18,10 @@ import (
 
 // How a split or move begins beside the others of its bucket.
 
+// ErrOlderRelease says that the cluster map does not allow splits yet.
 var ErrOlderRelease = ashlar.E("store: partition", "", ashlar.Denied, errors.New(
 	"partitions split and move only when all hosts, gateways and placement members are known to run this release: "+
-		"upgrade them, and start or remove hosts that are offline"))
+		"upgrade them, and start those that are offline"))
 
 var errTooMany = storeerr.Invalid("a bucket has at most %d partitions, and each splits by hash at most %d times", row.PartitionsMax, row.DepthMax)
 
@@ -33,10 +34,10 @@ func (op *Operation) occupies(at metadb.Place) bool {
 }
 
 // mustWait reports whether one of the splits keeps a partition from beginning its own.
-// Version 3 knows only one in a bucket, and a merge changes the numbers of the others.
+// A merge changes the numbers of the others.
 func (s *Splitter) mustWait(at metadb.Place, running []*Operation) bool {
 	return slices.ContainsFunc(running, func(op *Operation) bool {
-		return op.BucketID == at.Bucket && (op.occupies(at) || op.isMerge() || !s.DB.Maps().Supports(topology.Level4))
+		return op.BucketID == at.Bucket && (op.occupies(at) || op.isMerge())
 	})
 }
 
@@ -111,7 +112,7 @@ func (s *Splitter) begin(ctx context.Context, b *catalog.Bucket, number int, cut
 	if !source.IsDividedBy(op.Targets) {
 		return s.DB.Violated(b.Name, fmt.Errorf("the key %q does not divide partition %d", cut, number))
 	}
-	if err := op.excludeOlderReleases(ctx); err != nil {
+	if err := op.recordFormats(ctx); err != nil {
 		return err
 	}
 	rec.Partitions, rec.Parallel = b.Layout.Partitions, rec.Parallel || op.Parallel
@@ -132,17 +133,13 @@ func (op *Operation) chooseSlot(ctx context.Context, t *row.Partition, taken []*
 	return storeerr.Invalid("shard %d has 256 partitions of the bucket: add shards", t.Shard)
 }
 
-// excludeOlderReleases succeeds when none runs that cannot read the targets, and none can join
-// the cluster any more.
-func (op *Operation) excludeOlderReleases(ctx context.Context) error {
+// recordFormats tells the placement quorum what the operation is about to store.
+func (op *Operation) recordFormats(ctx context.Context) error {
 	if op.isMerge() {
-		if !op.s.DB.Maps().Supports(topology.Level5) {
-			return ErrOlderRelease
-		}
 		return op.s.Catalog.RequireFormats(ctx, topology.StoresMerges)
 	}
-	m, needsLevel4 := op.s.DB.Maps(), op.Parallel || op.Targets[0].Cuts > op.Source.Cuts
-	if !m.PartitionsMove || needsLevel4 && !m.Supports(topology.Level4) || !m.PartitionsMoved && op.s.BeginPartitionMoves == nil {
+	m := op.s.DB.Maps()
+	if !m.PartitionsMove || !m.PartitionsMoved && op.s.BeginPartitionMoves == nil {
 		return ErrOlderRelease
 	}
 	if !m.PartitionsMoved {
@@ -150,7 +147,7 @@ func (op *Operation) excludeOlderReleases(ctx context.Context) error {
 			return err
 		}
 	}
-	if needsLevel4 {
+	if op.Parallel || op.Targets[0].Cuts > op.Source.Cuts {
 		return op.s.Catalog.RequireFormats(ctx, topology.StoresRangeSplits)
 	}
 	return nil

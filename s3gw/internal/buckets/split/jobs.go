@@ -59,7 +59,7 @@ func (p *jobs) planJob(partitionBytes int64) job.Job {
 	due, rested := time.Now().Add(every), time.Now()
 	return job.Job{Name: planJobName, Shards: 1, Every: turnEvery, Lease: 3 * every, Turn: func(ctx context.Context, t *job.Turn) error {
 		m, ended := p.Map(), p.ended.Swap(false)
-		if !m.Formed() || !m.PartitionsMove { // it must last: an older gateway is not seen while it reconnects
+		if !m.Formed() || !m.PartitionsMove {
 			due = time.Now().Add(every)
 			return job.ErrSkipped
 		}

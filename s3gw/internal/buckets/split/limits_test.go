@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/internal/limits/quotas"
 	. "ashlar/s3gw/internal/storetest"
@@ -47,7 +46,7 @@ func TestLimitThatPreventsADueSplitIsReported(t *testing.T) {
 	for cause, given := range map[string]Step{"at most 65535 times": forgeMoves(1<<16 - 1), "at most 1024 partitions": forgePartitions(row.PartitionsMax)} {
 		synctest.Test(t, func(t *testing.T) {
 			s := NewScene(t, 1, PutKey("a"), PutKey("b"), given)
-			s.Map.Shards, s.Map.Level = s.Map.Shards[:1], topology.Level4 // so that nothing moves or merges instead
+			s.Map.Shards = s.Map.Shards[:1] // so that nothing moves instead
 			reports := func(partitionBytes int64) string {
 				begun, err := s.Spread(s.Ctx, partitionBytes)
 				Want(t, err, nil)

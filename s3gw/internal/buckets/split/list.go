@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"ashlar"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/internal/limits/quotas"
 	"ashlar/s3gw/internal/metadata/storeerr"
@@ -76,7 +75,7 @@ func (s *Splitter) List(ctx context.Context, name string) (*Listing, error) {
 		}
 		out.Running = append(out.Running, r)
 	}
-	if m := s.DB.NewestMap(); m.Formed() && m.Supports(topology.Level4) {
+	if m := s.DB.NewestMap(); m.Formed() {
 		out.AtOnce = AtOnce(len(m.Shards))
 	}
 	silent := map[ashlar.ShardID]error{}

@@ -120,7 +120,6 @@ func TestOnlyAnEmptyRangeMerges(t *testing.T) {
 		return sub.Save(s.Ctx, store.Cursor{}, nil, []meta.Put{{Key: []byte("k")}}, nil)
 	}
 	splitByHash := func(s *Scene) error { return s.SplitPartition(s.Ctx, "b", 0) }
-	level4 := func(s *Scene) error { s.Map.Level = topology.Level4; return nil }
 	for name, c := range map[string]struct {
 		given  Step
 		merges int
@@ -138,7 +137,6 @@ func TestOnlyAnEmptyRangeMerges(t *testing.T) {
 		"partition 0":               {Then(ThreeRanges, DropKey("a")), 0},
 		"a half of a split by hash": {Then(splitByHash, FinishMove), 0},
 		"beside a move":             {Then(emptyMiddle, moveNumber(0, 1)), 0},
-		"beside version 4":          {Then(emptyMiddle, level4), 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

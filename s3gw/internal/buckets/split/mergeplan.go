@@ -10,7 +10,6 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/internal/metadata/storeerr"
@@ -20,9 +19,6 @@ import (
 
 // beginMerges begins a merge in up to so many buckets. It returns how many, and the first error.
 func (s *Splitter) beginMerges(ctx context.Context, z *sizes, names *striperefs.Finder, most int) (begun int, failure error) {
-	if !s.DB.Maps().Supports(topology.Level5) {
-		return 0, nil
-	}
 	seen := map[ashlar.BucketID]bool{}
 	for _, op := range z.anticipated {
 		seen[op.BucketID] = true
@@ -146,7 +142,7 @@ func (s *Splitter) beginIfEmpty(ctx context.Context, b *catalog.Bucket, number, 
 	}
 	op, rec, err := s.newMerge(ctx, b, number, successor)
 	if err == nil {
-		err = op.excludeOlderReleases(ctx)
+		err = op.recordFormats(ctx)
 	}
 	if err == nil {
 		op.s = s.With(metadb.Options{Journaled: true})

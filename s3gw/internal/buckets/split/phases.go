@@ -194,7 +194,7 @@ func (op *Operation) copy(ctx context.Context, b *catalog.Bucket) error {
 	if err != nil {
 		return err
 	}
-	if err := op.excludeOlderReleases(ctx); err != nil { // again, as the map may be from a backup
+	if err := op.recordFormats(ctx); err != nil { // again, as the map may be from a backup
 		return err
 	}
 	return op.enterPhase(ctx, b, row.Relocation_SWITCHING)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/buckets/catalog"
 	"ashlar/s3gw/internal/metadata/metadb"
 	"ashlar/s3gw/internal/metadata/storeerr"
@@ -147,7 +146,7 @@ func (s *Splitter) beginOne(ctx context.Context, z *sizes, b *catalog.Bucket, at
 	pt, divisible := b.Partition(number), len(b.Layout.Partitions) < row.PartitionsMax
 	large := divisible && z.Partitions[at] > partitionBytes
 	var cut []byte
-	if large && s.DB.Maps().Supports(topology.Level4) {
+	if large {
 		if cut, err = s.middle(ctx, pt); err != nil && err != ErrOneKey {
 			return err
 		}
@@ -172,7 +171,7 @@ func (s *Splitter) beginOne(ctx context.Context, z *sizes, b *catalog.Bucket, at
 // relief returns the shards that could take half of a partition, or nil unless it is busy.
 func (s *Splitter) relief(z *sizes, at metadb.Place) []ashlar.ShardID {
 	m, tracked := s.DB.Maps(), Place{Slot: at.Slot, Shard: at.Shard}
-	if z.versions[tracked] == 0 || !m.Supports(topology.Level4) {
+	if z.versions[tracked] == 0 {
 		return nil
 	}
 	filling := slices.Collect(maps.Keys(z.unread)) // their hosts are avoided likewise

@@ -13,7 +13,6 @@ import (
 	"ashlar/daemon/meta"
 	"ashlar/internal/integrationtest"
 	"ashlar/internal/race/racetest"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/buckets/split"
 	. "ashlar/s3gw/internal/storetest"
 	"ashlar/s3gw/store"
@@ -147,7 +146,7 @@ func TestOnlyListingsThatTouchAnUnavailableShardFail(t *testing.T) {
 	}
 }
 
-func TestRangesWaitForVersion3(t *testing.T) {
+func TestFormatsOfSplitsByHashAndByRange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := BareRig(t.Context())
 		defer r.Close()
@@ -156,7 +155,6 @@ func TestRangesWaitForVersion3(t *testing.T) {
 			r.Put(t, "b", Numbered(n), "")
 		}
 		id := r.BucketID(t)
-		mixed := store.New(r.Meta, r.Stripes, func() *topology.Map { m := ClusterMap(); m.Level = topology.Level3; return m }, store.Options{})
 		beginDue := func(s *store.Store) {
 			t.Helper()
 			if begun, err := s.Spread(r.Ctx, 1000); begun != 1 || err != nil {
@@ -172,12 +170,10 @@ func TestRangesWaitForVersion3(t *testing.T) {
 				t.Fatalf("the bucket has format %d, and the split is %+v: %v", b.Row.Format, j, err)
 			}
 		}
-		Want(t, mixed.SplitPartitionByRange(r.Ctx, "b", 0), split.ErrOlderRelease)
-		beginDue(mixed) // by hash
+		Want(t, r.SplitPartition(r.Ctx, "b", 0), nil)
 		formats(row.FormatWithPartitions, row.Format)
-		Want(t, mixed.Relocate(r.Ctx, id), nil)
+		Want(t, r.Relocate(r.Ctx, id), nil)
 		Want(t, r.SplitPartitionByRange(r.Ctx, "b", 0), nil)
-		Want(t, mixed.Relocate(r.Ctx, id), split.ErrOlderRelease)
 		formats(row.FormatWithPartitions, row.FormatRelocatesRange)
 		beginDue(r.Store) // the other partition, in parallel
 		formats(row.FormatWithRanges, row.FormatRelocatesRange)

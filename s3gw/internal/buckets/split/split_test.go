@@ -464,8 +464,6 @@ func TestOlderReleasesAreKeptOut(t *testing.T) {
 	}
 	Want(t, r.SplitPartition(r.Ctx, "b", 0), nil)
 	Want(t, r.SplitPartition(r.Ctx, "b", 0), store.ErrRelocating)
-	third := store.New(r.Meta, r.Stripes, func() *topology.Map { m := ClusterMap(); m.Level = topology.Level3; return m }, store.Options{})
-	Want(t, third.SplitPartition(r.Ctx, "b", 1), store.ErrRelocating)
 	if err := older.Relocate(r.Ctx, r.BucketID(t)); !ashlar.Is(err, ashlar.Denied) {
 		t.Fatalf("switch beside an older release: %v", err)
 	}

@@ -1,6 +1,6 @@
 package usage
 
-// The counters of requests begin on shard 0, where version 4 reads them. Once a month has many, the cluster
+// The counters of requests begin on shard 0. Once a month has many, the cluster
 // switches permanently to all shards, and records that format. No row moves: a report adds up what any shard
 // has for a bucket. So it does not matter which gateway has added where, nor how many shards it knew.
 
@@ -91,7 +91,7 @@ func (m *Meter) shardsToRead(ctx context.Context) (int, error) {
 // shardsToWrite returns over how many shards new counts are spread, and switches if that is due.
 // The caller has the token of traffic.storing.
 func (m *Meter) shardsToWrite(ctx context.Context) (int, error) {
-	if m.Shards() < 2 || !m.Map().Supports(topology.Level5) || m.RecordFormats == nil {
+	if m.Shards() < 2 || m.RecordFormats == nil {
 		return 1, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)

@@ -38,7 +38,7 @@ var errDown = ashlar.E("test", "", ashlar.Unavailable, nil)
 func withShards(t *testing.T, shards int, test func(*sharded)) {
 	synctest.Test(t, func(t *testing.T) {
 		test(&sharded{T: t, rows: metatest.NewModel(), want: map[monthly]counts{}, down: map[ashlar.ShardID]bool{},
-			cluster: topology.Map{Level: topology.Level5, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, shards)}})
+			cluster: topology.Map{Level: topology.Level6, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, shards)}})
 	})
 }
 
@@ -163,13 +163,8 @@ func TestCountsLeaveShardZeroWhenItIsCrowded(t *testing.T) {
 		use(99)
 		use(1)
 		if c.cluster.Stored != 0 {
-			c.Error("a small cluster cannot be downgraded")
+			c.Error("a small cluster spreads its counts")
 		}
-		c.cluster.Level = topology.Level4
-		if added := use(10); added != 30 || c.cluster.Stored != 0 {
-			c.Errorf("beside version 4, shard 0 gets %d rows, and the map has %v", added, c.cluster.Stored)
-		}
-		c.cluster.Level = topology.Level5
 		if added := use(10); added != 1 {
 			c.Errorf("shard 0 gets %d rows, want only the mark", added)
 		}

@@ -10,7 +10,7 @@
 //
 // All other rows are on shard 0, and the owner is a canonical id. The partitions' counters are the truth
 // about sizes. A gateway copies them for the buckets that it has changed, and a slow survey for all
-// others, which covers crashes and older gateways. Requests are counted in memory and added in batches.
+// others, which covers crashes. Requests are counted in memory and added in batches.
 package usage
 
 import (

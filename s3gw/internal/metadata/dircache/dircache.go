@@ -7,7 +7,7 @@
 //
 // So one read of the first validates every entry, and the others tell which entries to drop.
 // Requests trigger that read: an idle gateway makes none. New rows are not counted, so the absence
-// of a row is never cached. Older releases count nothing, so the cache needs feature level 4.
+// of a row is never cached.
 // The journal leaves the counters out; a recovery or restore invalidates all entries.
 package dircache
 
@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	// The counters miss a withdrawn sealing key, and a writer that the feature level does not know of.
+	// The counters miss a withdrawn sealing key.
 	// So entries also expire: one every expiryInterval, and each after usesMax uses or ageMax.
 	expiryInterval = 20 * time.Millisecond
 	usesMax        = 100
@@ -101,14 +101,12 @@ func (s *Sources) Expire(at time.Time) {
 	}
 }
 
-// usableMap returns nil unless all services count their changes.
+// usableMap returns nil without a cluster map, which alone reveals a recovery.
 func (c *Cache[V]) usableMap() *topology.Map {
-	if c.Map != nil {
-		if m := c.Map(); m.Supports(topology.Level4) {
-			return m
-		}
+	if c.Map == nil {
+		return nil
 	}
-	return nil
+	return c.Map()
 }
 
 // Put stores a value, which all readers will share.
@@ -210,7 +208,7 @@ func (c *Cache[V]) startValidation(ctx context.Context, m *topology.Map) <-chan 
 	if c.validating != nil || began.Before(c.renewAt) {
 		return c.validating
 	}
-	// In a map that was skipped, the feature level may have been lower.
+	// A gap in the epochs may mean that the cluster has gone back in time.
 	if was := c.under; was != nil && (m.Epoch-was.Epoch > 1 || m.Generation != was.Generation || m.Restore.Run != was.Restore.Run) {
 		last = nil
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 func TestEntriesOfANewGatewaySurviveTheFirstHit(t *testing.T) {
-	now, m := time.Now(), &topology.Map{Level: topology.Level4}
+	now, m := time.Now(), &topology.Map{Level: topology.Level6}
 	c := Cache[int]{Kind: 'b', Meta: metatest.NewModel(), Lag: time.Second, Map: func() *topology.Map { return m }, Now: func() time.Time { return now }}
 	const names = 1000
 	misses := 0

@@ -64,7 +64,7 @@ type gateways struct {
 
 func newGateways(t *testing.T, seed uint64) *gateways {
 	g := &gateways{T: t, rnd: rand.New(rand.NewPCG(seed, 0)), now: time.Unix(1e9, 0), rows: metatest.NewModel(), current: map[string]*revision{}}
-	g.cluster = &topology.Map{Level: topology.Level4}
+	g.cluster = &topology.Map{Level: topology.Level6}
 	for range 2 {
 		c := &Cache[*revision]{Kind: modelKind, Meta: flakyRows{g.rows, g.rnd}, Lag: modelLag, Map: func() *topology.Map { return g.cluster }, Now: func() time.Time { return g.now }}
 		// The entries of a small cache expire so soon that a missing announcement would not show.
@@ -115,16 +115,10 @@ func (g *gateways) nextMap(change func(*topology.Map)) {
 
 // changeUncounted replaces all rows in one of the ways that the counters miss, and that only the map shows.
 func (g *gateways) changeUncounted() {
-	switch g.rnd.IntN(3) {
-	case 0:
+	if g.rnd.IntN(2) == 0 {
 		g.nextMap(func(m *topology.Map) { m.Generation++ })
-	case 1:
+	} else {
 		g.nextMap(func(m *topology.Map) { m.Restore.Run = ashlar.NewID() })
-	default: // an older release joins for a while
-		g.nextMap(func(m *topology.Map) { m.Level = topology.Level3 })
-		defer g.nextMap(func(m *topology.Map) { m.Level = topology.Level4 })
-		g.now = g.now.Add(modelLag)
-		g.read(g.caches[0], rowName(0))
 	}
 	for name, old := range g.current {
 		old.ended, g.current[name] = g.now, &revision{}

@@ -40,7 +40,7 @@ func (o *observed) Scan(ctx context.Context, shard ashlar.ShardID, req meta.Scan
 
 func withEmptyCache(t *testing.T, test func(*observed)) {
 	synctest.Test(t, func(t *testing.T) {
-		o := &observed{T: t, Store: metatest.NewModel(), cluster: &topology.Map{Level: topology.Level4}}
+		o := &observed{T: t, Store: metatest.NewModel(), cluster: &topology.Map{Level: topology.Level6}}
 		o.cache = &Cache[int]{Kind: modelKind, Meta: o, Lag: modelLag, Map: func() *topology.Map { return o.cluster }, Now: time.Now}
 		test(o)
 	})
@@ -96,7 +96,7 @@ func TestValidationDropsOnlyWhatHasChanged(t *testing.T) {
 			}
 		}
 		expect("without a change", true, 0)
-		o.cluster = &topology.Map{Epoch: 1, Level: topology.Level4}
+		o.cluster = &topology.Map{Epoch: 1, Level: topology.Level6}
 		expect("under the next map", true, 0)
 		o.commitElsewhere(&meta.Txn{
 			Conds: []meta.Cond{{Key: []byte("b3"), Kind: meta.CondAbsent}},
@@ -211,14 +211,13 @@ func TestMissesOfASmallCacheReadNothing(t *testing.T) {
 	})
 }
 
-func TestNothingIsCachedBesideOlderReleases(t *testing.T) {
+func TestNothingIsCachedWithoutAMap(t *testing.T) {
 	withCache(t, func(o *observed) {
 		current := o.cluster
-		for _, o.cluster = range []*topology.Map{nil, {Level: topology.Level3}} {
-			o.put("b3")
-			if o.has("b1") {
-				o.Error("an entry is served")
-			}
+		o.cluster = nil
+		o.put("b3")
+		if o.has("b1") {
+			o.Error("an entry is served")
 		}
 		o.cluster = current
 		if o.has("b3") {

@@ -14,13 +14,12 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/job"
 	"ashlar/s3gw/store/row"
 )
 
 const (
-	// rebuildAfter bounds the effect of an older gateway that the placement quorum never saw.
+	// rebuildAfter bounds the effect of a missing entry.
 	rebuildAfter = 24 * time.Hour
 	lastingFor   = 30 * 24 * time.Hour
 	// sectionEntries bounds the memory of a build, to 36 MiB. Each section costs a scan of the rows.
@@ -33,10 +32,10 @@ type state struct {
 	Built  time.Time
 }
 
-// period names the time in which all writers have maintained the index. It is empty if they do not now.
+// period names the time in which all writers have maintained the index. It is empty without a map.
 func (x *Index) period() string {
 	m := x.Map()
-	if !m.Supports(topology.Level4) {
+	if m == nil {
 		return ""
 	}
 	return fmt.Sprintf("%d/%d/%d/%x", format, uint64(m.LevelSince), m.Generation, m.Restore.Run)

@@ -4,8 +4,9 @@
 //	'e' "index " name                      the state of the last build, as JSON
 //
 // An entry is only a hint, so readers check the row that it names. Writers add entries in the row's
-// transaction, but older releases do not. An index is therefore complete only if the feature level
-// has been 4 since before its last build. Otherwise readers scan the rows, and ask for a build.
+// transaction. Versions 1 to 3 did not, so the first build is step 6 of the migrations (see placement/state).
+// An index is complete only if it was built since Map.Level last changed. Otherwise readers scan the rows,
+// and ask for a build.
 // The journal leaves the index out: a recovery or restore also requires a build.
 package dirindex
 

@@ -113,7 +113,7 @@ func (s *Surveyor) refresh(ctx context.Context, m *topology.Map) error {
 	return err
 }
 
-// record adds the formats that the map lacks: also those that a leader of version 4 has dropped.
+// record adds the formats that the map lacks.
 func (s *Surveyor) record(ctx context.Context, m *topology.Map) error {
 	s.formats |= m.Stored
 	if s.formats == m.Stored {

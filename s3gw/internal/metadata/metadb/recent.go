@@ -6,7 +6,6 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
 )
 
 const (
@@ -24,7 +23,7 @@ const (
 // the row's value.
 func (db *DB) GetRecent(ctx context.Context, pt Partition, key []byte) (r *meta.Row, ok bool) {
 	followers, ok := db.Meta.(meta.Followers)
-	if !ok || !db.NewestMap().Supports(topology.Level6) { // an older host may show an earlier generation
+	if !ok {
 		return nil, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, recentTimeout)

@@ -75,8 +75,7 @@ var ErrReplicaExists = errors.New("the bucket has the version already")
 // ErrPartitionMoved says that a partition was split or moved since the bucket was looked up.
 var ErrPartitionMoved = errors.New("a partition of the bucket was split or moved")
 
-// ErrSplitting says that the partition is being split or moved or, while a service of version 3
-// runs, any of the bucket.
+// ErrSplitting says that the partition is being split or moved.
 var ErrSplitting = errors.New("a partition of the bucket is being split, moved or merged: wait until that is done")
 
 var (

@@ -46,17 +46,6 @@ func (s *Service) paired(ctx context.Context) (*state, error) {
 	return st, err
 }
 
-var errLevel = errors.New("a pair of sites needs feature level 5, because older gateways would accept writes at a standby: " +
-	"complete the upgrade, and start what is offline; `ashlar status` names those services")
-
-// ruleOutOlder keeps older releases from this cluster.
-func (s *Service) ruleOutOlder(ctx context.Context) error {
-	if !s.rows.Map().Supports(topology.Level5) {
-		return errLevel
-	}
-	return s.cfg.RecordFormats(ctx, topology.StoresSitePair)
-}
-
 // Add makes this cluster a primary, and the one behind a target its standby. For a primary's own
 // standby it only changes keepDeleted.
 func (s *Service) Add(ctx context.Context, target string, keepDeleted time.Duration) error {
@@ -79,8 +68,6 @@ func (s *Service) Add(ctx context.Context, target string, keepDeleted time.Durat
 		return operatorError("This site is a standby. Run the command at the primary.")
 	case was.Role == primary && was.Peer != target:
 		return operatorError("This site has the standby %q already. Run `ashlar site remove` first.", was.Peer)
-	case !s.rows.Map().Supports(topology.Level5):
-		return operatorError("This cluster cannot be paired yet: %v.", errLevel)
 	}
 	next := &state{Peer: target, KeepDeleted: keepDeleted, Since: s.now(), Incarnation: incarnationOf(s.rows.Map()), standing: was.standing}
 	if was.Role != primary {
@@ -101,7 +88,7 @@ func (s *Service) Add(ctx context.Context, target string, keepDeleted time.Durat
 	if err != nil {
 		return cannotJoin(target, err)
 	}
-	if err := errors.Join(s.ruleOutOlder(ctx), s.identities.Prepare(ctx)); err != nil {
+	if err := errors.Join(s.cfg.RecordFormats(ctx, topology.StoresSitePair), s.identities.Prepare(ctx)); err != nil {
 		return err
 	}
 	_, err = s.update(ctx, func(st *state) error {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/job"
 )
 
@@ -152,7 +151,7 @@ func textOf(err error) string {
 }
 
 // hear reacts to the state that the other site has reported, whichever of the two has called.
-func (st *state) hear(other standing, m *topology.Map, now time.Time) {
+func (st *state) hear(other standing, now time.Time) {
 	if st.paired() && other.Pair == st.Pair && other.Role == primary && now.Sub(st.PrimarySeen).Abs() >= contactEvery {
 		st.PrimarySeen = now
 	}
@@ -160,7 +159,7 @@ func (st *state) hear(other standing, m *topology.Map, now time.Time) {
 		return
 	}
 	st.Term = other.Term
-	asked := st.Role == standby && (!st.YieldAsked.IsZero() || !m.Supports(topology.Level6)) // version 5 does not store it
+	asked := st.Role == standby && !st.YieldAsked.IsZero()
 	if asked && st.Term.Primary == st.Site && !st.Returning && !other.Returning && st.Token.ID == other.Token.ID {
 		st.Ending = handed
 	} else {
@@ -197,7 +196,7 @@ func (s *Service) contact(ctx context.Context) (st *state, other standing, err e
 	}
 	st, err = s.update(ctx, func(st *state) error {
 		now := s.now()
-		st.hear(other, s.rows.Map(), now)
+		st.hear(other, now)
 		st.compareProfiles(s.profile(st), rep.Profile, now)
 		st.PeerProblem = ""
 		if rep.Profile != nil {

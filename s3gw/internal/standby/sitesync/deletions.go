@@ -225,7 +225,7 @@ func (s *Service) ApplyDeletions(ctx context.Context, filter replication.Deletio
 	for term := st.Term; ; {
 		err := s.tasks(ctx, st, writegate.SortRemoval, began, apply)
 		if err == nil {
-			err = s.allowDowngrade(ctx, st)
+			err = s.forgetOverwrites(ctx, st)
 		}
 		if errors.Is(err, errDiskOffline) {
 			return count.Load(), operatorError("The command has stopped after %d versions were destroyed, because %v; then repeat it.", count.Load(), errDiskOffline)

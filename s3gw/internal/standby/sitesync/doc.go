@@ -29,7 +29,7 @@
 //
 // Bucket replication notes in a version what it has delivered, and a promoted standby needs those notes.
 // The lane of objects sends such a version too, after the log. Its note entry is no part of the log, so
-// a merge does not take it for a client's change, and a gateway of version 5 ignores it.
+// a merge does not take it for a client's change.
 //
 // An idle pair reads an empty log, and exchanges only greetings and the time up to which the standby
 // is complete. That is the start of the last pass over each lane, or earlier while an entry is pending.
@@ -90,6 +90,6 @@
 //	join.go     becoming a standby                             roots.go    replaced root keys
 //	ready.go    whether a promotion would work                 condition.go
 //	protection.go  the delay, and a full standby               deletions.go  listing and applying them
-//	downgrade.go   what rules out version 5                    configured.go  revoked keys of gateway.toml
+//	overwrites.go  overwritten versions                        configured.go  revoked keys of gateway.toml
 //	exposure.go    what defeats the delay                      leave.go  the backlog of a primary that leaves
 package sitesync

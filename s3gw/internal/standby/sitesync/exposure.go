@@ -17,7 +17,7 @@ const (
 		"replace it with the result of `ashlar site secret` at the standby"
 	sameRootWarning = "both sites have the same root secret, with which an intruder at the primary could destroy the deleted versions at the standby: " +
 		"change it at one site, and give the other the new result of `ashlar site secret`"
-	overwritesWarning = "the standby is below feature level 6, so it keeps no overwritten content, and the primary can destroy any version there at once: " +
+	overwritesWarning = "the standby runs version 5, so it keeps no overwritten content, and the primary can destroy any version there at once: " +
 		"complete its upgrade, and start what `ashlar status` there shows as offline"
 )
 

@@ -12,6 +12,7 @@ import (
 
 	"ashlar"
 	"ashlar/internal/parallel"
+	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/standby/writegate"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
@@ -110,7 +111,7 @@ func (s *Service) join(ctx context.Context, req *request) error {
 	if err := s.checkEmpty(ctx, &state{standing: standing{Pair: req.From.Pair}, Peer: target, MayHave: mayHave}); err != nil {
 		return err
 	}
-	if err := s.ruleOutOlder(ctx); err != nil {
+	if err := s.cfg.RecordFormats(ctx, topology.StoresSitePair); err != nil {
 		return err
 	}
 	_, err = s.update(ctx, func(st *state) error {

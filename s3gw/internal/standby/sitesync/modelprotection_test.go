@@ -45,7 +45,7 @@ func (h *history) checkProtection(s *site, status *replication.SiteStatus) {
 	if lost, _ := s.unreadable(h.t.Context()); st.checkStandby() != nil || lost != nil {
 		return
 	}
-	h.checkDowngrade(s)
+	h.checkOverwrites(s)
 	now := holding{time.Duration(status.KeepDeletedSeconds) * time.Second, map[string]time.Time{}}
 	if now.delay < was.delay {
 		h.t.Errorf("the delay of %s has fallen from %v to %v", s.name, was.delay, now.delay)
@@ -187,15 +187,15 @@ func (h *history) resolveDeletion(s *site) {
 	})
 }
 
-// checkDowngrade demands that a standby which version 5 accepts has no overwritten version in the bucket "plain".
-func (h *history) checkDowngrade(s *site) {
+// checkOverwrites demands that a standby which expects no overwritten version has none in the bucket "plain".
+func (h *history) checkOverwrites(s *site) {
 	synctest.Wait()
-	if s.status().NeedsVersion != 0 || h.separated { // a merge gives versions ids too
+	if s.expectsOverwrites() || h.separated { // a merge gives versions ids too
 		return
 	}
 	for _, d := range s.deletions() {
 		if d.Bucket == "plain" && d.Version != store.NullVersion {
-			h.t.Errorf("%s admits version 5, and keeps %+v", s.name, d)
+			h.t.Errorf("%s expects no overwritten version, and keeps %+v", s.name, d)
 		}
 	}
 }

@@ -198,19 +198,14 @@ func TestAddErasesNothing(t *testing.T) {
 		wantError(t, east.any().Add(ctx, "west", 0), `user "bob"`)
 		w.must(west.any().users.Delete(ctx, w.root, directory.User, "bob"))
 		for _, s := range w.sites {
-			s.changeMap(func(m *topology.Map) { m.Level = topology.Level4 })
-			wantError(t, east.any().Add(ctx, "west", 0), "feature level 5")
-			s.changeMap(func(m *topology.Map) { m.Level = topology.Level5 })
-		}
-		for _, s := range w.sites {
 			if s.status().Role != none || s.m.Load().Stored&topology.StoresSitePair != 0 {
 				t.Errorf("%s was changed", s.name)
 			}
 		}
 		w.pair(0)
 		wantError(t, west.any().Add(ctx, "east", 0), "is a standby")
-		if level := west.m.Load().GatewayLevelMin(); level != topology.Level5 {
-			t.Errorf("gateways of level %d get the standby's map", level)
+		if west.m.Load().Stored&topology.StoresSitePair == 0 {
+			t.Error("the map of the standby lacks the pair")
 		}
 	})
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/internal/standby/sitestore"
 	"ashlar/s3gw/replication"
 )
@@ -107,9 +106,6 @@ func (st *state) showProtection(status *replication.SiteStatus) {
 	if asked := st.primaryDelay(); asked < st.delay() {
 		status.AskedKeepDeleted = asked.String()
 	}
-	if st.Format == formatOfVersion6 {
-		status.NeedsVersion = int(topology.Level6)
-	}
 }
 
 // hearDelay notes the primary's delay at a standby, and records each change of it.
@@ -158,12 +154,9 @@ func (st *state) checkStandby() error {
 	return nil
 }
 
-// canKeepOverwritten reports whether all gateways expect a second version of a key in a bucket without versioning.
-func (s *Service) canKeepOverwritten() bool { return s.rows.Map().Supports(topology.Level6) }
-
 // receiver returns what stores the primary's versions.
 func (s *Service) receiver(st *state, session uint64) *sitestore.Mirror {
-	if st.KeepDeleted > 0 && s.canKeepOverwritten() {
+	if st.KeepDeleted > 0 {
 		return s.objects.Sparing(func(ctx context.Context) error { return s.noteOverwrite(ctx, st, session) })
 	}
 	return s.objects

@@ -25,7 +25,7 @@ func TestStandbyAppliesRateLimitsOnceItIsUpgraded(t *testing.T) {
 		there := directory.Rates{Directory: west.any().users}
 		found, err := there.Directory.Survey(ctx)
 		w.must(err)
-		if all, err := there.List(ctx); err != nil || len(all) != 1 || (found|west.m.Load().Stored).GatewayLevelMin() > topology.Level6 {
+		if all, err := there.List(ctx); err != nil || len(all) != 1 || (found|west.m.Load().Stored).LevelMin() > topology.Level6 {
 			t.Errorf("the standby must have the limit, and keep its gateways of version 6: %v, %q, %v", all, found, err)
 		}
 		west.changeMap(upgrade)

@@ -51,7 +51,7 @@ type profile struct {
 	HoldsRootSecret, SharesRootSecret bool `json:",omitempty"`
 	// OperatorKeys are the configured access keys of the root account.
 	OperatorKeys []string `json:",omitempty"`
-	// KeepsOverwritten says that the site's feature level lets it keep overwritten content as a standby.
+	// KeepsOverwritten says that the site keeps overwritten content as a standby. Version 5 does not.
 	KeepsOverwritten bool `json:",omitempty"`
 	// Partial is a copy of standing.Partial.
 	Partial bool `json:",omitempty"`
@@ -82,7 +82,7 @@ func (s *Service) profile(st *state) *profile {
 		Condition: st.Condition.at(s.now()), Roots: st.Roots, KeyChanges: st.KeyChanges, Partial: st.Partial, Problem: st.ContactProblem}
 	delete(p.Keys, p.RootKey)
 	p.HoldsRootSecret, p.SharesRootSecret = s.checkPeerSecret(st)
-	p.OperatorKeys, p.KeepsOverwritten = s.operatorKeys(), s.canKeepOverwritten()
+	p.OperatorKeys, p.KeepsOverwritten = s.operatorKeys(), true
 	if s.cfg.Offers != nil {
 		p.Offers = s.cfg.Offers()
 	}
@@ -96,7 +96,7 @@ func (s *Service) profile(st *state) *profile {
 // greet responds to the other site's greeting. It compares too, because this site's own greetings may fail.
 func (s *Service) greet(ctx context.Context, req *request, rep *reply) error {
 	st, err := s.update(ctx, func(st *state) error {
-		st.hear(req.From, s.rows.Map(), s.now())
+		st.hear(req.From, s.now())
 		if req.Profile != nil && st.paired() && req.From.Pair == st.Pair && req.From.Site != st.Site {
 			st.compareProfiles(s.profile(st), req.Profile, s.now())
 		}

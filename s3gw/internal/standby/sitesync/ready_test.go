@@ -249,20 +249,10 @@ func TestSharedKeyOfTheRootAccountIsAWarning(t *testing.T) {
 }
 
 func TestStatusSaysThatOverwritesAreNotKept(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world, east, west *site) {
-		west.changeMap(func(m *topology.Map) { m.Level = topology.Level5 })
-		w.pair(0)
-		w.awaitWarning("")
-		w.pair(time.Hour)
-		w.awaitWarning("below feature level 6")
-		west.changeMap(func(m *topology.Map) { m.Level = topology.Level6 })
-		east.changeMap(func(m *topology.Map) { m.Level = topology.Level5 })
-		w.awaitWarning("")
-	})
 	for role, want := range map[string]bool{primary: true, standby: false} {
 		st := &state{standing: standing{Role: role}, KeepDeleted: time.Hour}
 		st.compareProfiles(&profile{KeepsOverwritten: true}, nil, time.Now())
-		if strings.Contains(fmt.Sprint(st.warnings()), "below feature level 6") != want {
+		if strings.Contains(fmt.Sprint(st.warnings()), "keeps no overwritten content") != want {
 			t.Errorf("with a site of version 5, the %s warns of %q", role, st.warnings())
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/iam/directory"
 )
@@ -109,6 +108,7 @@ func (s *Service) revoke(ctx context.Context, st *state, last *revocation) error
 const bindAfter = time.Minute
 
 // BindRootAccounts binds the service accounts that record no root key, and returns when it has or ctx ends.
+// It is step 8 of the migrations (see placement/state). Each start repeats it, because a root key may return.
 func (s *Service) BindRootAccounts(ctx context.Context, log *slog.Logger) {
 	doubted, warned := time.Now(), false
 	for ashlar.Sleep(ctx, healthEvery) == nil {
@@ -130,12 +130,12 @@ func (s *Service) BindRootAccounts(ctx context.Context, log *slog.Logger) {
 	}
 }
 
-// mayBind reports whether this gateway's root key counts for the site, and no gateway adds unbound keys any more.
+// mayBind reports whether this gateway's root key counts for the site.
 // In a pair the stored keys must be this gateway's, or revokes would take an older service account's root key
 // for a replaced one.
 func (s *Service) mayBind(ctx context.Context) bool {
 	m := s.rows.Map()
-	if !m.Supports(topology.Level6) || s.cfg.Health == nil {
+	if m == nil || s.cfg.Health == nil {
 		return false
 	}
 	st, err := s.read(ctx)

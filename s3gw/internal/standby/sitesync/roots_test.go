@@ -139,7 +139,6 @@ func TestBindingWaitsUntilTheRootKeyIsConfirmed(t *testing.T) {
 	for name, doubt := range map[string]func(*site){
 		"root keys differ": func(s *site) { s.setup.change(func(u *setup) { *u = rootKeysDiffer }) },
 		"no status":        func(s *site) { s.setup.change(func(u *setup) { u.statusErr = errLink }) },
-		"version 5":        func(s *site) { s.changeMap(func(m *topology.Map) { m.Level = topology.Level5 }) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world, east, _ *site) {

@@ -205,6 +205,9 @@ type standing struct {
 	PeerCluster ashlar.ClusterID
 }
 
+// stateFormat is that of the state row. Format 1 has the same fields.
+const stateFormat = 2
+
 // state is the row that says what a cluster is to its pair.
 type state struct {
 	Format int
@@ -237,7 +240,7 @@ type state struct {
 	PromotedWith string `json:",omitempty"`
 	// YieldUntil is when a primary that has paused for a switch-over gives that up.
 	YieldUntil time.Time `json:",omitzero"`
-	// PausedAt is when the last such pause began. Version 5 drops it.
+	// PausedAt is when the last such pause began.
 	PausedAt time.Time `json:",omitzero"`
 	// Rebase is the number of the token with which the standby was last rebased. A scan that needs no rebase raises
 	// it too. Scan is the position of the primary's scan, or nil when that has ended.
@@ -343,7 +346,7 @@ func (s *Service) read(ctx context.Context) (*state, error) {
 	if err != nil {
 		return nil, err
 	}
-	st := &state{Format: formatOfVersion5}
+	st := &state{Format: stateFormat}
 	if r != nil {
 		if *st, err = s.decode(r.Value); err != nil {
 			return nil, err
@@ -367,7 +370,7 @@ func (s *Service) decode(value []byte) (state, error) {
 		return last.state, nil
 	}
 	d := &decodedState{value: bytes.Clone(value)}
-	if err := json.Unmarshal(value, &d.state); err != nil || d.state.Format < formatOfVersion5 || d.state.Format > formatOfVersion6 {
+	if err := json.Unmarshal(value, &d.state); err != nil || d.state.Format < 1 || d.state.Format > stateFormat {
 		return state{}, ashlar.E("site: state", "", ashlar.Invalid, errors.New("the row is damaged, or was written by a newer program"))
 	}
 	s.decoded.Store(d)
@@ -406,10 +409,10 @@ func (s *Service) update(ctx context.Context, fn func(*state) error) (*state, er
 			st.step(s.now())
 			st.Shards = max(st.Shards, len(m.Shards))
 		}
-		st.Format = st.nextFormat(m)
 		if reflect.DeepEqual(st, was) {
 			return st, nil
 		}
+		st.Format = stateFormat
 		switch err := s.store(ctx, st, m.Generation); {
 		case err == nil && st.Step != was.Step:
 			return st, s.setGates(ctx, st)

@@ -46,7 +46,7 @@ func (s *Service) tidy(ctx context.Context, turn *job.Turn) {
 		{name: "look for conflicts", every: lookEvery, run: func(ctx context.Context, _ *state) error { return s.lookForConflicts(ctx) }},
 		{name: "clear its log", every: lookEvery, run: s.clearLog},
 		{name: "remove abandoned transfers", every: abandonedEvery, run: s.dropAbandoned},
-		{name: "look for overwritten versions", every: sweepEvery, run: s.allowDowngrade},
+		{name: "look for overwritten versions", every: sweepEvery, run: s.forgetOverwrites},
 		{name: "remove old rows", every: sweepEvery, run: s.sweepOld},
 	}
 	for ashlar.Sleep(ctx, tickEvery) == nil {

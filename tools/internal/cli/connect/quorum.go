@@ -84,7 +84,7 @@ func (q *Quorum) Await(ctx context.Context, will func(*topology.Map) bool) (*top
 	wait, cancel := context.WithTimeout(ctx, mapTimeout)
 	defer cancel()
 	m, err := q.Wait(wait, will)
-	if err == nil || ctx.Err() != nil {
+	if err == nil || ctx.Err() != nil || errors.Is(err, placement.ErrUnmigrated) {
 		return m, err
 	}
 	// The watch retries silently; a single call tells why.

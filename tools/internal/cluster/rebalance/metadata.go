@@ -77,8 +77,8 @@ func Partitions(ctx context.Context, target connect.Target, bucket string, chang
 // AwaitPartitions returns when at most so many partitions of the bucket are moving.
 func AwaitPartitions(ctx context.Context, target connect.Target, now *operate.Partitions, moving int, bar *ui.Progress) (_ *operate.Partitions, err error) {
 	defer bar.Clear()
-	for told, pause := map[int]string{}, shardMovePoll; err == nil && len(now.InProgress()) > moving; pause = min(pause+pause/4, 10*time.Second) {
-		for _, r := range now.InProgress() {
+	for told, pause := map[int]string{}, shardMovePoll; err == nil && len(now.Relocations) > moving; pause = min(pause+pause/4, 10*time.Second) {
+		for _, r := range now.Relocations {
 			if r.Error != "" && r.Error != told[r.Partition] {
 				told[r.Partition] = r.Error
 				fmt.Fprintf(bar, "The last attempt failed, and is repeated: %s\n", r.Error)

@@ -73,7 +73,7 @@ func wantInOrder(t *testing.T, text string, parts ...string) {
 
 func TestFaultyDisksComeFirst(t *testing.T) {
 	c := newCluster(4, 3)
-	c.m.Hosts[1].State, c.m.Hosts[2].Level = topology.HostDown, topology.Level5
+	c.m.Hosts[1].State = topology.HostDown
 	c.m.Disks[11].State, c.m.Disks[1].ScrubPausedUntil = topology.DiskOut, time.Now().Add(time.Hour)
 	c.m.Groups[11] = topology.Group{Disks: []topology.DiskNum{0}, Fills: []topology.Fill{{From: 11}}}
 	c.status.Moves = &health.Progress{Rebuilding: []string{"h3/d02"}, BytesDone: 2, BytesLeft: 3}
@@ -89,7 +89,7 @@ func TestFaultyDisksComeFirst(t *testing.T) {
 		"h3/d02 failed z/r bay 2 S11 1.0 TiB – 1 2 3 – ok 31°C – rebuilding, 3 B left", "h3/d01 smart-warning", "failing 31°C", "h3/d00 bad-sectors",
 		"h1/d00 host-down z/r bay 0 S3 1.0 TiB – – – – – – – – h1/d01",
 		"h0/d00 healthy z/r bay 0 S0 1.0 TiB 25% 0 0 0 8.0/0.12/– ok 31°C 3 days ago receiving, 3 B left", "3 days ago, paused", "running 7%",
-		`h3/d02: dead\n\x1b[2J`, "h3/d01: worn", "An older release runs on h2.")
+		`h3/d02: dead\n\x1b[2J`, "h3/d01: worn")
 	wantInOrder(t, c.print(t, c.hosts(), false, "h0", "h3/d02"), "4 disks: 1 failed, 3 healthy")
 	if _, err := newReport(c.status, c.hosts(), []string{"h0", "h0/d09"}, false); exit.Code(err) != exit.Usage {
 		t.Errorf("an unknown disk gives %v", err)
@@ -117,8 +117,6 @@ func TestEachDiskHasItsOwnProgress(t *testing.T) {
 func TestWhatIsNotReportedIsUnknown(t *testing.T) {
 	c := newCluster(1, 1)
 	wantInOrder(t, c.print(t, health.Hosts(c.m, health.Facts{}), false), "1 disk: 1 unknown", "TiB – – – – – – – –")
-	version5 := []health.Host{{Name: "h0", State: "up", Disks: []health.Disk{{Name: "h0/d00", Heard: true, Bytes: 4, UsedBytes: 1}}}}
-	wantInOrder(t, c.print(t, version5, false), "25% – – – – – never", "leader runs an older release")
 }
 
 func TestALargeClusterFitsAScreen(t *testing.T) {
@@ -150,10 +148,10 @@ func TestALargeClusterFitsAScreen(t *testing.T) {
 
 func TestScrubSaysWhichDisksObey(t *testing.T) {
 	m := newCluster(3, 2).m
-	m.Hosts[1].State, m.Hosts[2].Level = topology.HostDown, topology.Level5
+	m.Hosts[1].State = topology.HostDown
 	for names, want := range map[string]string{
-		"":          "Offline disks follow when they return: h1/d00, h1/d01. Hosts with an older release are left out: h2.",
-		"h0 h0/d01": "of 2 disks", "h0/d01": "of h0/d01", "h2/d00": "upgrade it first", "h9": "no host", "h0/d09": "no disk",
+		"":          "Offline disks follow when they return: h1/d00, h1/d01.",
+		"h0 h0/d01": "of 2 disks", "h0/d01": "of h0/d01", "h9": "no host", "h0/d09": "no disk",
 	} {
 		var b strings.Builder
 		s := Scrub{Start: true}

@@ -3,7 +3,6 @@ package diskstatus
 import (
 	"context"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -24,8 +23,6 @@ type Scrub struct {
 	// Disks got the command. Those that are Offline too obey it when they return.
 	Disks   []string `json:"disks"`
 	Offline []string `json:"offline,omitempty"`
-	// OlderHosts run a release without these commands, and are left out.
-	OlderHosts []string `json:"older_hosts,omitempty"`
 }
 
 // Send gives the command to the named hosts and disks, or to all. Q has the map of a formed cluster.
@@ -43,15 +40,10 @@ func (s *Scrub) choose(m *topology.Map, names []string) (disks []topology.DiskNu
 	if err != nil {
 		return nil, exit.With(exit.Usage, err)
 	}
-	resumes := !s.Start && s.Pause == 0 // also a pause from before a rollback
 	for i, d := range m.Disks {
 		switch n, h := topology.DiskNum(i), m.Host(d.Host); {
 		case h == nil, len(names) > 0 && !named[n]:
 		case d.Drain && d.State != topology.DiskUp && !named[n] && d.ScrubPausedUntil.IsZero(): // it was pulled
-		case h.Level < topology.Level6 && !resumes:
-			if !slices.Contains(s.OlderHosts, h.Name) {
-				s.OlderHosts = append(s.OlderHosts, h.Name)
-			}
 		default:
 			disks = append(disks, n)
 			s.Disks = append(s.Disks, d.Name)
@@ -61,7 +53,7 @@ func (s *Scrub) choose(m *topology.Map, names []string) (disks []topology.DiskNu
 		}
 	}
 	if len(disks) == 0 {
-		return nil, exit.Errorf(exit.Rejected, "an older release runs on %s or on the placement leader, and would ignore this: upgrade it first", ui.Some(s.OlderHosts))
+		return nil, exit.Errorf(exit.Rejected, "no disk can follow this command: all have been pulled")
 	}
 	return disks, nil
 }
@@ -99,9 +91,6 @@ func (s *Scrub) Render(out io.Writer) error {
 	}
 	if len(s.Offline) > 0 {
 		w.Line("Offline disks follow when they return: %s.", ui.Some(s.Offline))
-	}
-	if len(s.OlderHosts) > 0 {
-		w.Line("Hosts with an older release are left out: %s.", ui.Some(s.OlderHosts))
 	}
 	return w.Flush()
 }

@@ -104,9 +104,6 @@ func (r *Report) Render(out io.Writer) error {
 	if len(folded) > 0 {
 		details = append(details[:min(len(details), detailsMax)], "For all rows and details, name a host, or add --all.")
 	}
-	if caveat := r.Disks.Caveat(); caveat != "" {
-		details = append(details, caveat)
-	}
 	if next := r.status.Next(); next != "" {
 		details = append(details, "Next:  "+next)
 	}
@@ -211,10 +208,8 @@ func printGroup(w *ui.Table, name string, disks health.DiskTable) {
 		}
 		fullest = max(fullest, d.UsedBytes*100/max(d.Bytes, 1))
 		c.Used = fmt.Sprintf("%d%%", fullest)
-		if d.State != "" { // a leader of version 5 has neither states nor errors
-			read, write, checksum = read+d.Errors.Read, write+d.Errors.Write, checksum+d.Errors.Checksum
-			c.Read, c.Write, c.Checksum = fmt.Sprint(read), fmt.Sprint(write), fmt.Sprint(checksum)
-		}
+		read, write, checksum = read+d.Errors.Read, write+d.Errors.Write, checksum+d.Errors.Checksum
+		c.Read, c.Write, c.Checksum = fmt.Sprint(read), fmt.Sprint(write), fmt.Sprint(checksum)
 	}
 	printCells(w, name, c.Used, c.Read, c.Write, c.Checksum, disks.Counts())
 }

@@ -207,8 +207,6 @@ func replaceable(m *topology.Map, hosts []health.Host, host, name string) (topol
 			return 0, fmt.Errorf("%s is a disk of another host: run this there", name)
 		case d.Replaced():
 			return 0, fmt.Errorf("%s has a successor already; a further drive is claimed with `ashlar disk claim`", name)
-		case m.Live(n) && reportOf(hosts, d.ID).State == "": // a leader of version 5 would keep both disks under one name
-			return 0, fmt.Errorf("%s still serves: upgrade the placement members, or empty it with `ashlar disk drain %s` and pull it", name, name)
 		default:
 			return n, nil
 		}

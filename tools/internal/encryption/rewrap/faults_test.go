@@ -14,7 +14,6 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/placement/health"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/inventory"
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/s3"
@@ -163,9 +162,6 @@ func TestAScanInDoubtMarksNoKeyAsUnused(t *testing.T) {
 		status := func(st health.Status) func(snapshot, *health.Status) {
 			return func(_ snapshot, to *health.Status) { *to = st }
 		}
-		version := func(level topology.Level) []health.Version {
-			return []health.Version{{FeatureLevel: level, Services: map[string][]string{"gateway": {"g"}}}}
-		}
 		for name, c := range map[string]struct {
 			change func(snapshot, *health.Status)
 			unsure string // empty if the scan fails
@@ -183,11 +179,9 @@ func TestAScanInDoubtMarksNoKeyAsUnused(t *testing.T) {
 				roster.Gateways = append([]keyring.Gateway{{Name: "h"}}, roster.Gateways...)
 				rows[rosterRow] = must(json.Marshal(roster))
 			}, "h does not report"},
-			"an old status":   {status(health.Status{AsOf: "noon"}), ""},
-			"a new gateway":   {status(health.Status{Gateways: []health.Gateway{{Name: "h", ReportsKeys: true}}}), "h does not report"},
-			"version 2":       {status(health.Status{Gateways: []health.Gateway{{Name: "g"}}}), "g does not report"},
-			"version 3":       {status(health.Status{Gateways: []health.Gateway{{Name: "g", ReportsKeys: true}}, Versions: version(topology.Level4 - 1)}), "version 3 or earlier"},
-			"an older leader": {status(health.Status{Versions: version(topology.Level4)}), "leader runs an older version"},
+			"an old status": {status(health.Status{AsOf: "noon"}), ""},
+			"a new gateway": {status(health.Status{Gateways: []health.Gateway{{Name: "h", ReportsKeys: true}}}), "h does not report"},
+			"version 2":     {status(health.Status{Gateways: []health.Gateway{{Name: "g"}}}), "g does not report"},
 		} {
 			rows, st := maps.Clone(before), health.Status{}
 			c.change(rows, &st)

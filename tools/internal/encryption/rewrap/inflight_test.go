@@ -5,7 +5,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -51,12 +50,9 @@ func TestNoWriteCommitsAnUnusedKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, path, rows := t.Context(), filepath.Join(t.TempDir(), "keyring"), metatest.NewModel()
 		scans := &behindScan{Store: rows}
-		var level atomic.Uint32 // of the gateway
-		level.Store(uint32(topology.Level4))
 		c := &Cluster{Meta: scans, Shards: 1, Say: t.Logf, Status: func(context.Context) (health.Status, error) {
 			return health.Status{
 				Gateways: []health.Gateway{{Name: "g1", ReportsKeys: true}},
-				Versions: []health.Version{{FeatureLevel: topology.Level(level.Load()), Services: map[string][]string{"gateway": {"g1"}}}},
 			}, nil
 		}}
 		m := &topology.Map{Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 1), Settings: topology.Settings{BucketShards: 1}}
@@ -101,10 +97,6 @@ func TestNoWriteCommitsAnUnusedKey(t *testing.T) {
 				t.Errorf("%s behind the scan: the key is called unused", name)
 			}
 			retire()
-		}
-		level.Store(uint32(topology.Level3))
-		if r := must(c.Survey(ctx)); unused(r) || r.Unsure == "" {
-			t.Errorf("a gateway of version 3 may have a write in flight: %+v", r)
 		}
 	})
 }

@@ -214,17 +214,6 @@ func (c *Cluster) status(ctx context.Context) (health.Status, error) {
 	return st, err
 }
 
-// olderGateway names a gateway that may not tell a scan of its writes in flight. Below feature
-// level 4 it also drops from the roster what the others have told.
-func olderGateway(st health.Status) string {
-	for _, v := range st.Versions {
-		if names := v.Services["gateway"]; len(names) > 0 && v.FeatureLevel < topology.Level4 {
-			return "gateway " + names[0] + " or the placement leader runs version 3 or earlier, which does not report writes in flight; complete the upgrade"
-		}
-	}
-	return ""
-}
-
 // strangerIn returns a function that names a gateway whose keys a roster does not have.
 func strangerIn(st health.Status) func(*keyring.Roster) string {
 	return func(r *keyring.Roster) string {
@@ -238,9 +227,6 @@ func strangerIn(st health.Status) func(*keyring.Roster) string {
 		}
 		if i := slices.IndexFunc(r.Gateways, func(g keyring.Gateway) bool { return g.Keyring == "" }); i >= 0 {
 			return "gateway " + r.Gateways[i].Name + " does not report its keys"
-		}
-		if len(st.Gateways) == 0 && slices.ContainsFunc(st.Versions, func(v health.Version) bool { return len(v.Services["gateway"]) > 0 }) {
-			return "the placement leader runs an older version"
 		}
 		return ""
 	}

@@ -31,7 +31,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// TestRotation takes two gateways, and for a while one of an older release, from one key to the next.
+// TestRotation takes two gateways, beside the entry of one that was never upgraded, from one key to the next.
 func TestRotation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, dir := t.Context(), memorytest.Dir(t)
@@ -77,12 +77,13 @@ func TestRotation(t *testing.T) {
 		if _, err := c.Rewrap(ctx, req); !ashlar.Is(err, ashlar.Denied) {
 			t.Fatalf("re-wrapped with a key that g2 lacks: %v", err)
 		}
-		online.Store(new(append([]health.Gateway{{Name: "g3"}}, both...)))
+		must(keyring.UpdateRoster(ctx, c.Meta, func(r *keyring.Roster) error {
+			r.Gateways = append(r.Gateways, keyring.Gateway{Name: "g3", Seen: time.Now()})
+			return nil
+		}))
 		write("g2", full)
-		expect("beside an older release", "old", "g3 runs an older version")
-		online.Store(&both)
 		time.Sleep(time.Hour)
-		expect("that one is offline", "old", "g3 runs an older version")
+		expect("another one is offline", "old", "g3 has not confirmed")
 		must(0, c.Forget(ctx, []string{"g3"}, nil))
 		time.Sleep(time.Minute)
 		expect("all have the file", "new", "")

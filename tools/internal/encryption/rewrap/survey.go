@@ -106,7 +106,7 @@ func (c *Cluster) survey(ctx context.Context, rows meta.Store, fn store.Resealer
 		return nil, err
 	}
 	stranger := strangerIn(st)
-	began, report := time.Now(), &Report{Keys: []*Usage{}, Unsure: cmp.Or(stranger(roster), olderGateway(st))}
+	began, report := time.Now(), &Report{Keys: []*Usage{}, Unsure: stranger(roster)}
 	for _, code := range st.Codes {
 		if code.Code == health.KeyringMismatch {
 			report.Mismatches = append(report.Mismatches, code.Summary)

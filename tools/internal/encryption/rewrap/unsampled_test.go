@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"ashlar/placement/topology"
 	"ashlar/s3gw/keyring"
 	"ashlar/s3gw/store"
 )
@@ -25,7 +24,6 @@ func withUnsampledKey(t *testing.T, test func(*testing.T, *unsampled)) {
 			t.Run(roster+" "+kind, func(t *testing.T) {
 				inRig(t, func(t *testing.T, r *rig) {
 					u := &unsampled{rig: r, common: line(keyring.KindS3, "common"), rare: line(kind, "rare"), kind: kind, kms: kms}
-					u.setLevel(topology.Level5)
 					g := r.start("g", u.common)
 					for i := range 100 {
 						must(g.put(fmt.Sprint("a", i), ""))
@@ -49,12 +47,6 @@ func withUnsampledKey(t *testing.T, test func(*testing.T, *unsampled)) {
 			})
 		}
 	}
-}
-
-func (u *unsampled) setLevel(level topology.Level) {
-	m := *u.cluster.Load()
-	m.Level = level
-	u.cluster.Store(&m)
 }
 
 func (u *unsampled) usage(r *Report) *Usage { return r.of(keyring.Key{Kind: u.kind, Name: "rare"}) }
@@ -228,29 +220,9 @@ func TestReportOfAnUnsampledKeyEndsWithItsObject(t *testing.T) {
 	}
 }
 
-func TestReportOfAnUnsampledKeySurvivesAnOlderGateway(t *testing.T) {
-	withUnsampledKey(t, func(t *testing.T, u *unsampled) {
-		u.setLevel(topology.Level4)
-		g := u.start("g", u.common)
-		defer g.stop()
-		pass()
-		u.unreadable(g)
-		pass()
-		must(keyring.UpdateRoster(t.Context(), u.Meta, func(r *keyring.Roster) error { // as version 4 writes it
-			r.Sought = nil
-			return nil
-		}))
-		pass()
-		if g.Report().Problem == "" {
-			t.Error("the report has ended")
-		}
-	})
-}
-
 // Other gateways may have Vault, and a key that fails to open a damaged row may be removed later.
 func TestOnlyAKeyThatTheFileLacksIsSought(t *testing.T) {
 	inRig(t, func(t *testing.T, r *rig) {
-		(&unsampled{rig: r}).setLevel(topology.Level5)
 		old, current := line(keyring.KindS3, "old"), line(keyring.KindS3, "current")
 		g := r.start("g", old+current)
 		defer g.stop()

@@ -122,9 +122,6 @@ func (r *Part) plan(ctx context.Context) error {
 	if err := r.readDestination(ctx); err != nil {
 		return err
 	}
-	if err := r.account.RequireMinIO(ctx); err != nil {
-		return err
-	}
 	if identified, err := r.identifySource(ctx); !identified || err != nil {
 		return err
 	}

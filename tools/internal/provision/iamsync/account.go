@@ -198,12 +198,6 @@ func (a *Account) list(ctx context.Context, k Kind) error {
 	return nil
 }
 
-// RequireMinIO returns an error unless all gateways evaluate policies with MinIO's rules.
-func (a *Account) RequireMinIO(ctx context.Context) error {
-	_, err := a.get(ctx, "ListPolicies", "Scope", "AWS", "RequireMinIO", "true")
-	return err
-}
-
 // get returns all pages of a response.
 func (a *Account) get(ctx context.Context, action string, parameters ...string) (*response, error) {
 	var page struct {

@@ -83,7 +83,7 @@ func (r *Recovery) continueAlone(ctx context.Context, member placement.Config) e
 	if err != nil {
 		return exit.RejectedIf(err, ashlar.Denied)
 	}
-	return r.advise(fmt.Sprintf("%s continues with cluster %q at epoch %d.\nNext:  systemctl start ashlar-placement here, then on the other members. They are rebuilt from this one; on one of version 4 or older, first rename the directory etcd",
+	return r.advise(fmt.Sprintf("%s continues with cluster %q at epoch %d.\nNext:  systemctl start ashlar-placement here, then on the other members. They are rebuilt from this one",
 		member.Name, m.Name, m.Epoch))
 }
 

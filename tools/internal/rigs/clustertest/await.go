@@ -67,7 +67,7 @@ func AwaitJournaled(t *testing.T, status func(context.Context) (health.Status, e
 		if err != nil {
 			return err
 		}
-		if j := st.Journal; j == nil || j.Unknown+j.Waiting+j.Starting > 0 || j.Lag > lagMax {
+		if j := st.Journal; j == nil || j.Unknown+j.Starting > 0 || j.Lag > lagMax {
 			return fmt.Errorf("journals: %v", j)
 		}
 		return nil

@@ -77,7 +77,7 @@ func imageMCSides(t *testing.T) (reference *mcUser, others map[string]*mcUser) {
 		})
 		return u
 	}
-	return withFiles(atMinIO()), map[string]*mcUser{"MinIO": withFiles(atMinIO()), "Ashlar": withFiles(gatewayAt(t, sourceRoot, "minio", 0, func(o *s3gw.Options) {
+	return withFiles(atMinIO()), map[string]*mcUser{"MinIO": withFiles(atMinIO()), "Ashlar": withFiles(gateway(t, sourceRoot, "minio", func(o *s3gw.Options) {
 		o.Operator, o.Targets = iam.RootCanonical(), []courier.Config{{Name: "primary", Kind: "webhook"}}
 	}))}
 }

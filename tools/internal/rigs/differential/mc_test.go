@@ -174,7 +174,7 @@ func newMCPair(t *testing.T, seed uint64) *mcPair {
 	t.Cleanup(hook.Close)
 	p := &mcPair{t: t, dir: t.TempDir(), random: rand.New(rand.NewPCG(seed, 59)), secrets: map[string]string{}, given: map[string][2]string{}, disabled: map[string]bool{}}
 	p.sites[0], _ = startMinIO(t, scannerOff, "MINIO_NOTIFY_WEBHOOK_ENABLE_PRIMARY=on", "MINIO_NOTIFY_WEBHOOK_ENDPOINT_PRIMARY="+hook.URL)
-	p.sites[1] = gatewayAt(t, sourceRoot, "minio", 0, func(o *s3gw.Options) {
+	p.sites[1] = gateway(t, sourceRoot, "minio", func(o *s3gw.Options) {
 		o.Operator, o.Targets = iam.RootCanonical(), []courier.Config{{Name: "primary", Kind: "webhook"}}
 	})
 	for name, text := range mcFiles {

@@ -97,13 +97,10 @@ func (*stripes) DeleteStripes(context.Context, ashlar.BucketID, string, []ashlar
 	return nil
 }
 
-// gateway starts a real gateway over memory.
-func gateway(t *testing.T, root, answers string) *site { return gatewayAt(t, root, answers, 0) }
-
-// gatewayAt knows the feature level, unless that is 0. Then it spares the slow sealing of secrets.
-func gatewayAt(t *testing.T, root, answers string, level topology.Level, changes ...func(*s3gw.Options)) *site {
+// gateway has no cluster map, which spares it the slow sealing of secrets.
+func gateway(t *testing.T, root, answers string, changes ...func(*s3gw.Options)) *site {
 	integrationtest.Slow(t, "runs imports between gateways")
-	m, meta := &topology.Map{Epoch: 1, Level: level, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2)}, metatest.NewModel()
+	m, meta := &topology.Map{Epoch: 1, Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, 2)}, metatest.NewModel()
 	maps := func() *topology.Map { return m }
 	var ahead atomic.Int64
 	backend := store.New(meta, &stripes{}, maps, store.Options{Clock: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }})
@@ -116,11 +113,8 @@ func gatewayAt(t *testing.T, root, answers string, level topology.Level, changes
 	t.Cleanup(backend.Close)
 	accounts, err := iam.NewStatic(iam.KeyConfig{AccessKey: root, SecretKey: secretOf(root)}, nil)
 	must(t, err)
-	if level == 0 {
-		maps = nil
-	}
-	users := directory.New(meta, accounts, directory.Options{Maps: maps})
-	options := s3gw.Options{Backend: backend, Credentials: users, Region: "us-east-1", Answers: answers, Maps: maps}
+	users := directory.New(meta, accounts, directory.Options{})
+	options := s3gw.Options{Backend: backend, Credentials: users, Region: "us-east-1", Answers: answers}
 	options.Limits.ShutdownGrace = time.Millisecond // else a connection that was never used delays the end by five seconds
 	for _, change := range changes {
 		change(&options)

@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"ashlar/placement/topology"
 	"ashlar/tools/identity"
 )
 
@@ -240,22 +239,6 @@ func TestIdentitiesOfVersion3(t *testing.T) {
 	s.wantStatus("ann", map[string]int{"": 200})
 	m.accounts = nil
 	s.wantLines(m.files(), final, "remove access key app")
-}
-
-func TestOlderGatewaysStopTheImport(t *testing.T) {
-	t.Parallel()
-	_, m := twoBuckets(t)
-	s := gatewayAt(t, destinationRoot, "minio", topology.Level3)
-	if _, err := s.applyRun(s.export(m), identityRun{dryRun: true}); !strings.Contains(fmt.Sprint(err), "feature level 4") {
-		t.Error("the import:", err)
-	}
-	if _, err := s.iam().CreatePolicy(t.Context(), "p", `{"Version":"MinIO","Statement":[]}`); !strings.Contains(fmt.Sprint(err), "feature level 4") {
-		t.Error("a policy:", err)
-	}
-	s.do("PUT", "one", "")
-	if resp := s.try("PUT", "one|policy", `{"Version":"MinIO","Statement":[]}`); !strings.Contains(resp.body, "feature level 4") {
-		t.Error("a bucket policy:", resp.body)
-	}
 }
 
 // Version 3 recorded no source, so its policy could be the administrator's. It must neither be removed nor open new objects.

@@ -54,7 +54,7 @@ func reported(t *testing.T, c *dev.Cluster) stripesHave {
 	n := r.Count
 	return stripesHave{
 		codes: fmt.Sprint(n.Codes), lacking: n.Lacking, atRisk: n.AtRisk, lost: n.Lost, unknown: n.Unknown, leftover: n.Leftover,
-		pieces: n.Pieces, young: n.Young, unchecked: uint64(len(n.Silent) + len(n.Old)),
+		pieces: n.Pieces, young: n.Young, unchecked: uint64(len(n.Silent)),
 	}
 }
 

@@ -33,7 +33,7 @@ func TestPartitionsOnAddedShards(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := c.Placement().Wait(t.Context(), func(m *topology.Map) bool {
-		return m.StartedShards() == total && m.PartitionsMove && m.Supports(topology.Level4)
+		return m.StartedShards() == total && m.PartitionsMove
 	}); err != nil {
 		t.Fatal(err)
 	}

@@ -118,6 +118,7 @@ func TestTheOnlyCopyOfRowsFromBeforeTheJournalIsKept(t *testing.T) {
 					h.upgrade()
 				}
 				forget := h.imageOf(nil, false, true)
+				h.change(func() { h.shape.NoJournal = false }) // it returns with this release
 				h.power(last, -1)
 				h.requireUnlisted(replicas[2].Host, replicas[2].ID, "after its return")
 				h.upgrade()

@@ -45,7 +45,7 @@ func TestFormerCodeIsRetired(t *testing.T) {
 				}
 			}
 			j.pass(40 * time.Minute)
-			if m := j.operator.Map(); m.Format() != topology.FormatFirst || len(m.Groups[0].Disks) != to.Pieces() {
+			if m := j.operator.Map(); len(m.Tables) > 0 || len(m.Groups[0].Disks) != to.Pieces() {
 				t.Errorf("without objects of %v: %+v on %d disks", codes[0], m.Table(0), len(m.Groups[0].Disks))
 			}
 		})

@@ -226,8 +226,10 @@ func (h *host) config() daemon.Config {
 }
 
 func (w *world) options(h *host, p *process, state vfs.FS) daemon.Options {
+	var noJournal bool
+	w.change(func() { noJournal = w.shape.NoJournal })
 	return daemon.Options{
-		Log: w.log, References: func(m meta.Store) daemon.References { return store.NewReferences(m) },
+		NoJournal: noJournal, Log: w.log, References: func(m meta.Store) daemon.References { return store.NewReferences(m) },
 		Machine: &daemon.Machine{
 			Kernel: h.reportedKernel(), StateDrives: h.stateDrive(),
 			FS: state, Pebble: w.tunePebble, Hosts: w.dialer(p),

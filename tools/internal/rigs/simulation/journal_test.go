@@ -17,7 +17,6 @@ import (
 	"ashlar"
 	"ashlar/daemon/meta"
 	"ashlar/daemon/meta/journal"
-	"ashlar/daemon/meta/trash"
 	"ashlar/internal/integrationtest"
 	"ashlar/placement/health"
 	"ashlar/segment"
@@ -403,25 +402,6 @@ func TestJournalLagIsReported(t *testing.T) {
 		j.check()
 		if j.raised(health.JournalBehind) || j.status.Journal.Complete != 1 {
 			t.Errorf("afterwards: %+v", j.status.Journal)
-		}
-	})
-}
-
-func TestOlderHostIsToldToSpareTheJournal(t *testing.T) {
-	runJournal(t, threeHosts, func(j *journalRun) {
-		time.Sleep(health.JournalLagMax) // until the journal has begun
-		for _, older := range []bool{true, false} {
-			for _, h := range j.hosts[1:] { // a single one would not take itself for older, and remove the row
-				j.stop(h)
-				j.change(func() { h.older = older })
-				j.start(h)
-			}
-			time.Sleep(15 * time.Second)
-			spared := false
-			err := trash.Each(j.ctx, j.rows, 0, func(e trash.Entry) { spared = spared || e.Extents[0].Write == ashlar.JournalWrite })
-			if err != nil || spared != older {
-				t.Errorf("older %t: the trash names the journal: %t, %v", older, spared, err)
-			}
 		}
 	})
 }

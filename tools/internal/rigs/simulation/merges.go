@@ -11,7 +11,6 @@ import (
 
 	"ashlar"
 	"ashlar/daemon/meta"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/store"
 	"ashlar/s3gw/store/row"
 )
@@ -53,8 +52,8 @@ func addMerges(s *Scenario) {
 // createEmptyRanges creates the bucket, and divides it into eight ranges. The clients' keys reach only the first ones.
 // It can be repeated after an error.
 func (w *world) createEmptyRanges() error {
-	if m := w.gateways[0].Jobs().Map(); m == nil || !m.PartitionsMove || !m.Supports(topology.Level5) {
-		return errors.New("the cluster has not reached its feature level")
+	if m := w.gateways[0].Jobs().Map(); m == nil || !m.PartitionsMove {
+		return errors.New("partitions cannot move yet")
 	}
 	err := w.s3.CreateBucketWith(w.ctx, account, bucket, "", store.BucketOptions{Slots: 1})
 	if ashlar.Is(err, ashlar.Exists) {

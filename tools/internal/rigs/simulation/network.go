@@ -30,7 +30,6 @@ type node struct {
 	serving *process // nil: connections are rejected
 	dark    int      // the number of events that make it drop all packets
 	hung    int      // the number of events that keep its process from running
-	older   bool     // its heartbeats report the feature level of version 2
 	flaky   int      // the number of events that make it lose some of its responses
 }
 

@@ -17,7 +17,6 @@ import (
 
 	"ashlar"
 	"ashlar/placement"
-	"ashlar/placement/topology"
 	"ashlar/placement/wire"
 	"ashlar/s3gw/audit"
 )
@@ -123,13 +122,6 @@ func (c *quorumConn) call(ctx context.Context, do func(wire.PlacementServer, con
 
 func (c *quorumConn) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
 	name := path.Base(method)
-	if beat, ok := args.(*wire.HeartbeatRequest); ok {
-		c.w.mu.Lock()
-		if c.from.at.older || c.w.shape.NoJournal {
-			beat.Service.Level = uint32(topology.Level2)
-		}
-		c.w.mu.Unlock()
-	}
 	for _, m := range methods {
 		if m.MethodName != name {
 			continue

@@ -54,7 +54,7 @@ type Shape struct {
 	EmptyRanges bool
 	// HiddenNames gives the cluster a names key before the first request.
 	HiddenNames bool
-	// NoJournal makes the hosts report the level of version 2, so no journal begins. A test may end that.
+	// NoJournal starts the hosts without a journal, as version 2 had none. A test may end that, and restart them.
 	NoJournal bool
 	Clients
 	Limits

@@ -133,7 +133,7 @@ func newRing() store.Keys {
 
 func (w *world) startMemorySite(p *sitePair, seed uint64) {
 	m := &topology.Map{
-		Cluster: ashlar.ClusterID(ashlar.NewID()), Epoch: 1, Level: topology.Level5, Stored: topology.StoresSitePair,
+		Cluster: ashlar.ClusterID(ashlar.NewID()), Epoch: 1, Level: topology.Level6, Stored: topology.StoresSitePair,
 		Groups: make([]topology.Group, 1), Shards: make([]topology.Shard, memoryShards), Settings: topology.Settings{BucketShards: memoryShards},
 	}
 	p.memoryRows = &memoryRows{Store: metatest.NewModel(), w: w, rand: rand.New(rand.NewPCG(seed, siteLogStream))}

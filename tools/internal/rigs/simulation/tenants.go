@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"ashlar"
-	"ashlar/placement/topology"
 	"ashlar/s3gw/audit"
 	"ashlar/s3gw/audit/audittest"
 	"ashlar/s3gw/iam"
@@ -125,12 +124,6 @@ func (w *world) startAdministration() {
 	w.wg.Go(a.jobs.Wait)
 	w.change(func() { w.admin = a })
 	w.configureAudit()
-	w.insist(Recovery, "reaching the feature level of accounts", func() error {
-		if slices.ContainsFunc(w.gateways, func(g *gateway) bool { return !g.Jobs().Map().Supports(topology.Level4) }) {
-			return errors.New("a gateway has a lower one")
-		}
-		return nil
-	})
 }
 
 // endAdministration checks again after the days in which records expire and indexes are rebuilt.

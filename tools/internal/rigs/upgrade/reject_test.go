@@ -21,8 +21,8 @@ import (
 	"ashlar/tools/internal/rigs/clustertest"
 )
 
-// awaitFormat waits until the cluster map has a format.
-func (c *cluster) awaitFormat(format int) {
+// awaitNewFormats waits until the cluster map rules out the previous release.
+func (c *cluster) awaitNewFormats() {
 	identity, err := wire.OpenIdentity(filepath.Join(c.cfg.Dir, "tls", "operator"), "", wire.RoleOperator, nil)
 	must(c.t, err)
 	quorum, err := client.New(client.Config{Members: strings.Split(c.members, ","), Identity: identity})
@@ -31,7 +31,7 @@ func (c *cluster) awaitFormat(format int) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
 	defer cancel()
 	go quorum.Run(ctx)
-	_, err = quorum.Wait(ctx, func(m *topology.Map) bool { return m != nil && m.LeaderFormat() >= format })
+	_, err = quorum.Wait(ctx, func(m *topology.Map) bool { return m != nil && m.Stored.HostLevelMin() == topology.CurrentLevel() })
 	must(c.t, err)
 }
 

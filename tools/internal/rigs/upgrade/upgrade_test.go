@@ -63,7 +63,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 	clustertest.CheckAll(t, w.s3, w.objects(), "after the rollback")
 	change(c.current, "b1", "p2", "g1")
 	c.await("the upgrade is complete", upgraded)
-	c.awaitFormat(topology.FormatKeys)
+	c.awaitNewFormats()
 	w.awaitWrites(t)
 	objects := w.stop()
 	clustertest.CheckAll(t, w.s3, objects, "after the upgrade")

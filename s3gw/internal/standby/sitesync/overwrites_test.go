@@ -13,12 +13,17 @@ import (
 	"ashlar/s3gw/store/row"
 )
 
-func (s *site) admitsVersion5(want bool) {
-	s.w.t.Helper()
+// expectsOverwrites reports whether the stored state says that an overwritten version may be kept.
+func (s *site) expectsOverwrites() bool {
 	r, err := s.rows.Get(s.w.t.Context(), 0, stateKey)
 	s.w.must(err)
-	if bytes.Contains(r.Value, []byte(`"Format":1,`)) != want || (s.status().NeedsVersion == 0) != want {
-		s.w.t.Errorf("want %t, but %s has the state %s", want, s.name, r.Value)
+	return bytes.Contains(r.Value, []byte(`"OverwriteStep":`))
+}
+
+func (s *site) wantOverwrites(want bool) {
+	s.w.t.Helper()
+	if s.expectsOverwrites() != want {
+		s.w.t.Errorf("%s expects overwritten versions: %t", s.name, !want)
 	}
 }
 
@@ -28,15 +33,15 @@ func (s *site) applyDeletions() {
 	s.w.must(err)
 }
 
-func TestVersion5IsRejectedOnlyWhileItWouldDoDamage(t *testing.T) {
+func TestTheStateSaysWhetherAnOverwrittenVersionIsKept(t *testing.T) {
 	withDelayedDeletion(t, "overwrites", func(t *testing.T, west *site) {
 		w, east := west.w, west.other()
-		west.admitsVersion5(true)
+		west.wantOverwrites(false)
 		east.put("bucket", "k", "second")
 		w.sync()
-		west.admitsVersion5(false)
+		west.wantOverwrites(true)
 		west.applyDeletions()
-		west.admitsVersion5(true)
+		west.wantOverwrites(false)
 
 		// An overwrite is on its way to the shard while the standby finds that it keeps nothing.
 		arrive := make(chan struct{})
@@ -46,21 +51,14 @@ func TestVersion5IsRejectedOnlyWhileItWouldDoDamage(t *testing.T) {
 			}
 		}))
 		east.put("bucket", "k", "third")
-		w.await("it is announced", func() bool { return west.status().NeedsVersion != 0 })
+		w.await("it is announced", west.expectsOverwrites)
 		west.applyDeletions()
 		close(arrive)
 		w.sync()
 		west.keeps("bucket", "k", "second", "third")
-		west.admitsVersion5(false)
+		west.wantOverwrites(true)
 		west.promote(false)
-		west.admitsVersion5(true)
-	})
-	withDelayedDeletion(t, "a shorter delay", func(t *testing.T, west *site) {
-		west.w.must(west.other().any().Add(t.Context(), "west", 0))
-		west.w.sync()
-		west.admitsVersion5(false)
-		west.w.must(west.any().SetDelay(t.Context(), 0))
-		west.admitsVersion5(true)
+		west.wantOverwrites(false)
 	})
 }
 
