@@ -68,8 +68,7 @@ token for the role placement also delivers the CA key.`,
 	role := cmd.Flags().String("role", "", "placement, storage, gateway or operator")
 	life := cmd.Flags().Duration("life", time.Hour, "how long the token is valid")
 	cmd.RunE = func(*cobra.Command, []string) error {
-		// A script that uses the former name of this command gets the line that it expects.
-		return o.Token(cmd.OutOrStdout(), cmd.ErrOrStderr(), cmd.Parent().CommandPath()+" join", *role, *life)
+		return o.Token(cmd.OutOrStdout(), cmd.ErrOrStderr(), *role, *life)
 	}
 	return cmd
 }

@@ -20,7 +20,7 @@ type Quota struct {
 	// Bytes of all versions and of the parts of uploads.
 	Bytes uint64
 	// Objects counts all versions, delete markers included. A delete is never
-	// refused, so markers may pass the bound.
+	// rejected, so markers may pass the bound.
 	Objects uint64
 }
 

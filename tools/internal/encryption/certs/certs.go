@@ -63,8 +63,8 @@ func (o Options) Init(out io.Writer, operator string) error {
 	return service{TLSDir: operator}.keep(out, files, wire.RoleOperator, false)
 }
 
-// Token prints a command line with a new token. Join is the command in it.
-func (o Options) Token(out, notes io.Writer, join, role string, life time.Duration) error {
+// Token prints a command line with a new token.
+func (o Options) Token(out, notes io.Writer, role string, life time.Duration) error {
 	r, err := wire.ParseRole(role)
 	if err != nil || life <= 0 || life > tokenLifeMax {
 		return exit.With(exit.Usage, errors.Join(err, fmt.Errorf("want --role placement, storage, gateway or operator, and --life up to %v", tokenLifeMax)))
@@ -83,7 +83,7 @@ func (o Options) Token(out, notes io.Writer, join, role string, life time.Durati
 		return err
 	}
 	addr := cmp.Or(s.RPC[s.Name], "ADDRESS")
-	_, err = fmt.Fprintf(out, "%s %s %s\n", join, token, addr)
+	_, err = fmt.Fprintf(out, "ashlar cert join %s %s\n", token, addr)
 	fmt.Fprintf(notes, "Run this on the new server within %v. It works once, while this placement member runs with its certificate.\n", life)
 	return err
 }
