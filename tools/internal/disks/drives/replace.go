@@ -207,6 +207,8 @@ func replaceable(m *topology.Map, hosts []health.Host, host, name string) (topol
 			return 0, fmt.Errorf("%s is a disk of another host: run this there", name)
 		case d.Replaced():
 			return 0, fmt.Errorf("%s has a successor already; a further drive is claimed with `ashlar disk claim`", name)
+		case m.Live(n) && reportOf(hosts, d.ID).State == "": // nothing says whether it is faulty
+			return 0, fmt.Errorf("%s still serves, and its state is unknown: try again, or empty it with `ashlar disk drain %s` and pull it", name, name)
 		default:
 			return n, nil
 		}

@@ -48,7 +48,7 @@ func TestAFaultyDiskIsReplacedWithoutAQuestion(t *testing.T) {
 		{Heard: true, State: "healthy", Code: health.DiskFull}:      false,
 		{Heard: true, State: "healthy", Code: health.DiskSmartCode}: true,
 		{Heard: true, State: "slow", Code: health.DiskSlow}:         true,
-		{Heard: true, Code: health.DiskSmartCode}:                   false, // from a leader of version 5
+		{Heard: true, Code: health.DiskSmartCode}:                   false,
 		{State: "unknown"}: false,
 	} {
 		hosts := []health.Host{{Disks: []health.Disk{d}}}
