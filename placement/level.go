@@ -22,6 +22,10 @@ func (s *scheduler) lowestLevel() (lowest topology.Level, complete bool) {
 	for _, w := range s.watching() {
 		lowest = min(lowest, topology.Level(w.GetLevel()))
 	}
+	for _, old := range s.rejected() {
+		// A rejected gateway serves from its last map, and would write behind the migrations.
+		complete = complete && (old.Level >= topology.LevelMin || old.Role == string(wire.RoleStorage))
+	}
 	for _, level := range s.memberLevels() {
 		if level == 0 {
 			complete = false

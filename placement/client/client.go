@@ -102,7 +102,8 @@ type Client struct {
 
 		contact      contact
 		disturbances uint64
-		unmigrated   bool // the last map that a member sent awaits its migration
+		unmigrated   bool         // the last map that a member sent awaits its migration
+		ignored      ashlar.Epoch // the newest such map of this cluster
 	}
 }
 
@@ -288,6 +289,17 @@ func (c *Client) HostID() ashlar.HostID {
 var ErrUnmigrated = fmt.Errorf("the cluster map is that of a release before version %d, and needs a majority of upgraded placement members: %s",
 	topology.LevelMin, topology.UpgradeAdvice)
 
+// isBehind reports whether the client has ignored a map that is newer than its own.
+func (c *Client) isBehind() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.isBehindLocked()
+}
+
+func (c *Client) isBehindLocked() bool {
+	return c.mu.unmigrated && (c.mu.current == nil || c.mu.ignored > c.mu.current.Epoch)
+}
+
 // take makes a map the current one if it is newer. It ignores one that awaits its migration, so that
 // nothing is written beside a release that would misread it.
 func (c *Client) take(m *topology.Map, encoded []byte) {
@@ -298,6 +310,9 @@ func (c *Client) take(m *topology.Map, encoded []byte) {
 			c.log.Warn("waiting for the upgrade of the placement quorum", "reason", ErrUnmigrated)
 		}
 		c.mu.unmigrated = true
+		if cur := c.mu.current; cur == nil || cur.Cluster == m.Cluster {
+			c.mu.ignored = max(c.mu.ignored, m.Epoch)
+		}
 		return
 	}
 	c.mu.unmigrated = false

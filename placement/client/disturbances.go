@@ -29,7 +29,7 @@ func (c *Client) Disturbances() (count uint64, complete bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m, last := c.mu.current, c.mu.contact
-	return c.mu.disturbances, m != nil && last.cluster == m.Cluster && last.epoch >= m.Epoch && last.recent()
+	return c.mu.disturbances, m != nil && last.cluster == m.Cluster && last.epoch >= m.Epoch && last.recent() && !c.isBehindLocked()
 }
 
 // noteContact records a message of the watch, or with the zero contact its end.

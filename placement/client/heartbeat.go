@@ -147,7 +147,12 @@ func (c *Client) Heartbeat(ctx context.Context, self Self, every time.Duration, 
 	for n := 0; ctx.Err() == nil; n++ {
 		pause := ashlar.PollPause(ctx, every)
 		started := time.Now()
-		err := b.send(ctx, report(), n%fullEvery == 0)
+		r := report()
+		if c.Map() != nil && c.isBehind() { // it follows no change of the map, so it must not count as online
+			ashlar.Sleep(ctx, pause)
+			continue
+		}
+		err := b.send(ctx, r, n%fullEvery == 0)
 		if refused(err) {
 			return err
 		}

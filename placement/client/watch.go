@@ -177,6 +177,9 @@ func (c *Client) fetch(ctx context.Context, m member) error {
 	if err != nil {
 		return ashlar.E("placement: refresh", m.addr, wire.Kind(err), err)
 	}
+	if c.isBehind() {
+		return ashlar.E("placement: refresh", m.addr, ashlar.Unavailable, ErrUnmigrated)
+	}
 	return nil
 }
 

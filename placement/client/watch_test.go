@@ -76,4 +76,12 @@ func TestAMapThatAwaitsItsMigrationIsIgnored(t *testing.T) {
 	if m := c.Map(); m == nil || m.Epoch != 2 {
 		t.Errorf("the client has %+v", m)
 	}
+	if !c.isBehind() {
+		t.Error("the client takes its map for the newest")
+	}
+	c.take(at(4, topology.LevelMin), nil)
+	c.take(at(3, topology.LevelMin-1), nil) // from a member that lags
+	if c.isBehind() {
+		t.Error("an older map makes the client wait")
+	}
 }

@@ -164,6 +164,7 @@ func (s *Machine) takeLayout(now time.Time, saved *topology.Map) {
 	s.takeSavedHosts(now, saved)
 	s.takeSavedDisks(saved)
 	if len(saved.Groups) >= len(m.Groups) && saved.TableCount() >= m.TableCount() { // a class may have objects
+		saved.Settings.WideCells = saved.Settings.WideCells || m.Settings.WideCells // its migration runs once
 		m.Settings, m.Tables, m.Groups = saved.Settings, saved.Tables, saved.Groups
 	}
 	s.takeSavedShards(saved)
