@@ -65,18 +65,24 @@ type Directories struct {
 
 // Make is MakeDir in that file system.
 func (d Directories) Make(path string, mode fs.FileMode) error {
-	var parents []string // of the directories that are missing
+	var missing []string
 	for dir := filepath.Clean(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if _, err := d.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 			break
 		}
-		parents = append(parents, filepath.Dir(dir))
+		missing = append(missing, dir)
 	}
 	if err := d.MkdirAll(path, mode); err != nil {
 		return err
 	}
-	for _, parent := range parents {
-		if err := d.Sync(parent); err != nil {
+	for _, dir := range missing {
+		err := d.Sync(filepath.Dir(dir))
+		if errors.Is(err, fs.ErrPermission) {
+			// A parent that may be written but not read cannot be opened. Journaling file systems
+			// commit the entry together with the new directory.
+			err = d.Sync(dir)
+		}
+		if err != nil {
 			return err
 		}
 	}

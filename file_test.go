@@ -60,3 +60,18 @@ func TestEveryNewDirectoryIsSyncedInItsParent(t *testing.T) {
 		t.Error("a file passes for a directory")
 	}
 }
+
+func TestANewDirectoryIsSyncedItselfIfItsParentIsUnreadable(t *testing.T) {
+	top := t.TempDir()
+	var synced []string
+	dirs := Directories{os.Stat, os.MkdirAll, func(path string) error {
+		if path == top {
+			return os.ErrPermission
+		}
+		synced = append(synced, path)
+		return nil
+	}}
+	if err := dirs.Make(top+"/state", 0o700); err != nil || !slices.Equal(synced, []string{top + "/state"}) {
+		t.Errorf("synced %q: %v", synced, err)
+	}
+}
