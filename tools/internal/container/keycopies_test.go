@@ -123,7 +123,7 @@ func TestACopyOnAHangingDriveCountsAsNamed(t *testing.T) {
 		responds := make(chan struct{})
 		defer close(responds)
 		_, _ = timedpath.Look(filepath.Dir(paths[0]), func(string) (any, error) { <-responds; return nil, nil }) // it times out
-		c.env.keyring = &givenKeyring{path: "/run/secrets/keyring"}                                // perhaps a mount of that copy
+		c.env.keyring = &givenKeyring{path: "/run/secrets/keyring"}                                              // perhaps a mount of that copy
 		if !c.keyringMayBeNamed() {
 			t.Error("the keyring would be sealed with its own key")
 		}
