@@ -24,6 +24,8 @@ const (
 	// requestCost is for a request, a rejection, or one object of a batch.
 	requestCost   = 64 * ashlar.KiB
 	handshakeCost = 256 * ashlar.KiB
+	// handshakeWaits times the patience lets the handshakes of all connections pass one by one.
+	handshakeWaits = 3
 	// textFactor is what a byte of XML or of a URL costs.
 	textFactor = 8
 	// transferStep is how many bytes of a body are charged together.
@@ -185,7 +187,11 @@ func (s *Server) withChargedHandshakes(settings *tls.Config) *tls.Config {
 		address, _, _ := net.SplitHostPort(hello.Conn.RemoteAddr().String()) // by the PROXY protocol, if any
 		payer := fairshare.Client{Account: connecting, User: address}
 		conn.handshakePayer.Store(&payer)
-		_, _ = s.governor.Spend(hello.Context(), payer, handshakeCost) // it goes on after its wait, because TLS has no SlowDown
+		for range handshakeWaits { // it then goes on, because TLS has no SlowDown
+			if _, err := s.governor.Spend(hello.Context(), payer, handshakeCost); !errors.Is(err, fairshare.ErrBusy) {
+				break
+			}
+		}
 		if err := hello.Context().Err(); err != nil || settings.GetConfigForClient == nil {
 			return nil, err
 		}

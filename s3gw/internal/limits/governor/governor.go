@@ -27,6 +27,8 @@ const (
 	// startPerCore is the rate with which an account begins beside other clients. Twice its present rate
 	// is added, so a flood takes a few tenths of a second to build up, in which it can be noticed.
 	startPerCore = 16 * ashlar.MiB
+	// presumedPeak times that rate is the least that an account is taken to have reached.
+	presumedPeak = 4
 	// An account can save up its rate for freeBurst, and under a limit for limitedBurst.
 	freeBurst, limitedBurst = 50 * time.Millisecond, 4 * time.Millisecond
 	// A client is forgotten, with its limit, when it has been idle for forgetAfter.
@@ -198,7 +200,7 @@ func (g *Governor) find(c fairshare.Client, now time.Time) (a, u *spender) {
 	a = g.accounts[c.Account]
 	if a == nil {
 		a = &spender{used: fading{halves: useHalves}, share: &share{users: map[string]*spender{},
-			flow: fading{halves: flowHalves}, peak: 2 * g.start}}
+			flow: fading{halves: flowHalves}, peak: presumedPeak * g.start}}
 		g.accounts[c.Account] = a
 	}
 	u = a.users[c.User]

@@ -220,6 +220,25 @@ func TestHarmAtTheFloorIsNotExcused(t *testing.T) {
 	})
 }
 
+func TestAStallInAProbeExcusesLittle(t *testing.T) {
+	simulate(t, func(_ *testing.T, w *world) {
+		stalled := false
+		w.delay = func() time.Duration {
+			if since := time.Since(w.probe.began); !stalled && w.probe.suspect != nil && since > probeDrain {
+				stalled = true
+				return 5 * time.Second
+			}
+			return 2 * time.Millisecond
+		}
+		_, _ = w.Spend(w.ctx, noisy, 20*capacity) // so that it takes a probe
+		w.send(noisy, 500, 0, 0)
+		w.send(quiet, 1, time.Second, 10*time.Millisecond)
+	}, func(t *testing.T, w *world) {
+		w.took[quiet] = w.took[quiet][len(w.took[quiet])/2:]
+		w.wantFast(t, quiet)
+	})
+}
+
 func TestARareClientIsNoEvidence(t *testing.T) {
 	simulate(t, func(_ *testing.T, w *world) {
 		w.delay = func() time.Duration { return 80 * time.Millisecond }

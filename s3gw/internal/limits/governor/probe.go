@@ -10,11 +10,13 @@ import "time"
 const (
 	// The requests of a probe count once what was in progress has had probeDrain to end.
 	probeLasts, probeDrain = 600 * time.Millisecond, 300 * time.Millisecond
-	// Late requests at the floor add up to a suspicion, and each request lessens it. So one stall begins no probe.
-	suspicionMax, perVeryLate, perLate, perRequest = 300, 120, 15, 1
+	// Late requests at the floor add up to a suspicion, very late ones by their lateness. Each request lessens it.
+	suspicionMax, perLateness, perLate, perRequest = 200, 60, 3, 1
 
 	// excuseFactor allows for requests that are later than the few of a probe.
 	excuseFactor = 1.5
+	// excuseGrowth bounds what one probe adds, because it may have met a stall or the heavy accounts' backlog.
+	excuseGrowth = 2
 	excuseHalves = time.Minute
 	// excuseEndsAfter requests in a row that did not need it show that the other cause has gone.
 	excuseEndsAfter = 32
@@ -40,7 +42,7 @@ func (p *probe) isRunning(now time.Time) bool {
 // isDue counts a late request at the floor.
 func (p *probe) isDue(lateness float64) bool {
 	if lateness >= veryLate {
-		p.suspicion += perVeryLate
+		p.suspicion += int(perLateness * min(lateness, suspicionMax))
 	} else {
 		p.suspicion += perLate
 	}
@@ -79,11 +81,12 @@ func (g *Governor) followProbe(began time.Time, lateness float64, now time.Time)
 	if p.during == 0 { // the light clients send too little to tell
 		return
 	}
+	most := excuseGrowth * max(p.excuse.get(now), 1)
 	p.excuse = fading{at: now, halves: excuseHalves}
 	if p.during > 1 {
-		p.excuse.value = excuseFactor * p.during
+		p.excuse.value = min(excuseFactor*p.during, most)
 	}
-	if p.before >= veryLate*max(p.excuse.value, 1) {
+	if p.before >= veryLate*max(p.during, 1) {
 		limit := max(cutMost*p.rate, limitMin)
 		suspect.peak = floorDivisor * limit
 		g.hold(suspect, limit, 0, now)

@@ -186,12 +186,13 @@ func (s *steering) evaluate(lateness float64, now time.Time) bool {
 func (g *Governor) cut(heavy []*spender, fastest *spender, part float64, pause time.Duration, now time.Time) {
 	wanted := part * fastest.rate(now)
 	limit := max(wanted, fastest.floor())
-	if limit > wanted {
+	urgent := part == cutMost
+	if limit > wanted && !urgent {
 		pause = 0
 	}
 	for _, a := range heavy {
 		// One that is still on its way up to the floor has not shown its peak yet.
-		if rate := a.rate(now); rate >= wanted && (a.limit.value > 0 || rate >= a.floor()) {
+		if rate := a.rate(now); rate >= wanted && (urgent || a.limit.value > 0 || rate >= a.floor()) {
 			g.hold(a, limit, pause, now)
 		}
 	}
