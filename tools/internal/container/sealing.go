@@ -78,12 +78,18 @@ func (c *container) isNamed(paths ...string) bool {
 	})
 }
 
-// keyringMayBeNamed cannot compare a copy on a hanging drive, which a variable can have read from the page cache.
-// So the first sealing with the key of a keyring file waits for a start at which all drives respond.
 func (c *container) keyringMayBeNamed() bool {
-	stored, _ := os.ReadFile(c.ConfigPath(setup.KeyringFile)) // a missing one is not sealed
-	return c.isNamed(c.keyringFiles()...) ||
-		c.env.keyring != nil && !c.env.keyring.derived && !secrets.IsSealed(stored) && len(c.respondingCopies()) < len(c.keyringCopyPaths())
+	return c.isNamed(c.keyringFiles()...) || c.firstSealingWaits()
+}
+
+// firstSealingWaits reports whether the key of a keyring file may come from a copy on a hanging drive, which cannot
+// be compared with it.
+func (c *container) firstSealingWaits() bool {
+	return c.env.keyring != nil && !c.env.keyring.derived && len(c.respondingCopies()) < len(c.keyringCopyPaths()) &&
+		!slices.ContainsFunc(slices.Concat(c.keyringFiles(), c.privateKeyFiles()), func(path string) bool {
+			stored, _ := os.ReadFile(path) // a missing one is not sealed
+			return secrets.IsSealed(stored)
+		})
 }
 
 // sealVolume takes the keyring first: while that opens, the private keys can be replaced.
@@ -94,6 +100,8 @@ func (c *container) sealVolume(ctx context.Context) error {
 			"set the variables as at the last start, or restore the file from your copy (%w)", path, err)
 	} else if key := c.env.supplied.Current; !secrets.IsCurrent(before) && key != nil {
 		c.Say("Sealing the keyring and the private keys with %s. From now on, the container does not start without that key.", key.From)
+	} else if !secrets.IsCurrent(before) && c.firstSealingWaits() {
+		c.Say("Warning: the keyring stays unencrypted until a start at which no drive hangs.")
 	} else if !secrets.IsCurrent(before) {
 		c.Say("Warning: no variable supplies a key, so the keyring is stored unencrypted.")
 	}
