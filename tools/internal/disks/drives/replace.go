@@ -111,7 +111,11 @@ func (c *Claim) claimSuccessor(ctx context.Context, q Cluster, hosts []health.Ho
 		return ashlar.DiskID{}, err
 	}
 	if healthy {
-		fmt.Fprintf(c.Out, "%s is healthy. It stays in service until its data is copied.\n", name)
+		state := "is healthy"
+		if reportOf(hosts, m.Disks[old].ID).State == "unknown" {
+			state = "has not reported its state"
+		}
+		fmt.Fprintf(c.Out, "%s %s. It stays in service until its data is copied.\n", name, state)
 	}
 	asks, err := c.warnIfUnreadable(ctx, q, name)
 	if err != nil {
