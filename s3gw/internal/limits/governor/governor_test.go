@@ -243,7 +243,7 @@ func TestARareClientIsNoEvidence(t *testing.T) {
 	simulate(t, func(_ *testing.T, w *world) {
 		w.delay = func() time.Duration { return 80 * time.Millisecond }
 		w.send(noisy, 500, 0, 0)
-		w.send(quiet, 1, time.Second, time.Second)
+		w.send(quiet, 1, time.Second, 650*time.Millisecond)
 	}, func(t *testing.T, w *world) {
 		if w.probe.excuse.value != 0 {
 			t.Errorf("a lateness of %.1f is excused", w.probe.excuse.value)
@@ -263,6 +263,17 @@ func TestALateRequestAtTheStartCostsLittle(t *testing.T) {
 		w.Observe(Observation{Client: quiet, Began: time.Now(), Took: time.Hour})
 		w.send(noisy, 8, 0, 0)
 	}, func(t *testing.T, w *world) { w.wantShare(t, 0.75, noisy) })
+}
+
+func TestRareStallsConvictNobody(t *testing.T) {
+	simulate(t, func(_ *testing.T, w *world) {
+		w.send(noisy, 8, 0, 0)
+		w.send(quiet, 1, time.Second, 10*time.Millisecond)
+		for range lasts / (2 * time.Second) {
+			time.Sleep(2 * time.Second)
+			w.Observe(Observation{Client: quiet, Began: time.Now(), Took: time.Second})
+		}
+	}, func(t *testing.T, w *world) { w.wantShare(t, 1.0/3, noisy) })
 }
 
 func TestAStallCostsLittle(t *testing.T) {

@@ -10,8 +10,10 @@ import "time"
 const (
 	// The requests of a probe count once what was in progress has had probeDrain to end.
 	probeLasts, probeDrain = 600 * time.Millisecond, 300 * time.Millisecond
-	// Late requests at the floor add up to a suspicion, very late ones by their lateness. Each request lessens it.
-	suspicionMax, perLateness, perLate, perRequest = 200, 60, 3, 1
+	// Late requests at the floor add up to a suspicion, and each request lessens it. So one stall begins no probe.
+	suspicionMax, perVeryLate, perLate, perRequest = 200, 130, 3, 1
+	// After fruitlessMax probes without a request that counts, they are rare.
+	fruitlessMax = 3
 
 	// excuseFactor allows for requests that are later than the few of a probe.
 	excuseFactor = 1.5
@@ -30,6 +32,7 @@ type probe struct {
 	before, during float64
 
 	suspicion int
+	fruitless int    // probes in a row
 	excuse    fading // a lateness
 	onTime    int    // requests in a row
 }
@@ -40,9 +43,12 @@ func (p *probe) isRunning(now time.Time) bool {
 }
 
 // isDue counts a late request at the floor.
-func (p *probe) isDue(lateness float64) bool {
+func (p *probe) isDue(lateness float64, now time.Time) bool {
+	if p.fruitless >= fruitlessMax && now.Sub(p.began) < sharedFor {
+		return false
+	}
 	if lateness >= veryLate {
-		p.suspicion += int(perLateness * min(lateness, suspicionMax))
+		p.suspicion += perVeryLate
 	} else {
 		p.suspicion += perLate
 	}
@@ -61,7 +67,7 @@ func (p *probe) excuseFor(lateness float64, now time.Time) float64 {
 }
 
 func (g *Governor) beginProbe(heavy []*spender, suspect *spender, lateness float64, now time.Time) {
-	g.probe = probe{began: now, suspect: suspect, rate: suspect.rate(now), before: lateness, excuse: g.probe.excuse}
+	g.probe = probe{began: now, suspect: suspect, rate: suspect.rate(now), before: lateness, excuse: g.probe.excuse, fruitless: g.probe.fruitless}
 	for _, a := range heavy {
 		g.hold(a, max(a.rate(now), a.floor()), probeLasts, now)
 	}
@@ -78,9 +84,11 @@ func (g *Governor) followProbe(began time.Time, lateness float64, now time.Time)
 	}
 	suspect := p.suspect
 	p.suspect = nil
-	if p.during == 0 { // the light clients send too little to tell
+	if p.during == 0 { // the light clients send too little to tell, or a backlog outlasts the probe
+		p.fruitless++
 		return
 	}
+	p.fruitless = 0
 	most := excuseGrowth * max(p.excuse.get(now), 1)
 	p.excuse = fading{at: now, halves: excuseHalves}
 	if p.during > 1 {

@@ -154,7 +154,7 @@ func (g *Governor) Observe(o Observation) {
 	}
 	fastest := slices.MaxFunc(heavy, func(a, b *spender) int { return cmp.Compare(a.rate(now), b.rate(now)) })
 	g.cutAt = now
-	if fastest.rate(now)*cutLeast <= fastest.floor() && g.probe.isDue(lateness/excuse) {
+	if fastest.rate(now)*cutLeast <= fastest.floor() && g.probe.isDue(lateness/excuse, now) {
 		g.beginProbe(heavy, fastest, lateness, now)
 	} else {
 		g.cut(heavy, fastest, min(max(excuse/lateness, cutMost), cutLeast), min(o.Took-target/2, pauseMax), now)
