@@ -70,7 +70,7 @@ func readManual() (m manual, failed error) {
 	}
 	m.install = read(installPage, "Install the package")
 	m.start = read(installPage, "Configure and start the services")
-	m.upgrade = read(installPage, "Upgrade")
+	m.upgrade = read(upgradePage, upgradeHeading)
 	m.newCluster = read(securityPage, "A new cluster")
 	m.secrets = read(configurationPage, "Secret files")
 	m.buckets = read(singlePage, "Buckets and keys")

@@ -45,7 +45,7 @@ func TestPagesHaveWhatIsFollowed(t *testing.T) {
 		{portsPage, "Start over", []string{"ashlar setup --start-over", "ashlar setup --start-over"}},
 		{httpsPage, certbotHeading, []string{"ashlar setup --tls-cert-file", "ashlar setup"}},
 		{singlePage, "Buckets and keys", []string{"ashlar bucket create photos", "ashlar key create --bucket photos"}},
-		{installPage, "Upgrade", []string{"systemctl restart ashlar-daemon ", "systemctl restart ashlar-daemon "}},
+		{upgradePage, upgradeHeading, []string{"systemctl restart ashlar-daemon ", "systemctl restart ashlar-daemon "}},
 		{securityPage, "A new cluster", []string{"ashlar cert init", "ashlar cert init", "ashlar cert token --role placement", "ashlar cert token"}},
 		{configurationPage, "Secret files", []string{"install ", "openssl rand"}},
 		{disksPage, "Replace a failed disk", []string{"ashlar status", "ashlar status", "ashlar disk replace b1/d02", "ashlar disk replace"}},

@@ -12,6 +12,8 @@ import (
 // The pages that are followed.
 const (
 	installPage       = "docs/start/install.md"
+	upgradePage       = "docs/reference/upgrade.md"
+	upgradeHeading    = "From version 6: one server at a time"
 	portsPage         = "docs/reference/installation.md"
 	securityPage      = "docs/tasks/security.md"
 	configurationPage = "docs/reference/configuration.md"
