@@ -170,6 +170,8 @@ type Log struct {
 	vanished  vanished
 	remnants  sync.Map // []remnant by Key; only Open adds to it: see remnants.go
 	hidden    hidden
+	// originals are the records whose copies compaction has yet to read back.
+	originals atomic.Pointer[map[Key]row]
 	sampler   sampler
 	readable  atomic.Int64 // offset of a block that Open has read: see probe
 	run       uint64       // see Run

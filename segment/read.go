@@ -62,6 +62,9 @@ func (l *Log) located(op string, key Key, fn func(r *row) error) error {
 		if err != nil {
 			return err
 		}
+		if l.servesOriginal(&r, fn) {
+			return nil
+		}
 		if !l.pin(&r) {
 			continue
 		}

@@ -14,6 +14,29 @@ import (
 // segment would damage the next, without end.
 const emptyingPause = 24 * time.Hour
 
+// preferOriginals has readers use these records instead of their copies, which may lie on bad blocks.
+func (l *Log) preferOriginals(originals []row) {
+	all := make(map[Key]row, len(originals))
+	for _, x := range originals {
+		all[x.key()] = x
+	}
+	l.originals.Store(&all)
+}
+
+// servesOriginal reports whether a record is a copy that has not been read back, and fn has succeeded with its original.
+func (l *Log) servesOriginal(x *row, fn func(*row) error) bool {
+	all := l.originals.Load()
+	if all == nil {
+		return false
+	}
+	original, found := (*all)[x.key()]
+	if !found || original.Sequence != x.Sequence || original.segment == x.segment || !l.pin(&original) {
+		return false
+	}
+	defer l.unpin(&original)
+	return fn(&original) == nil
+}
+
 // readBack checks the copies of records. It makes the originals of those that it cannot verify current
 // again, and returns them. If it is cancelled, the next step of compaction or the next Open checks them.
 func (c *compactor) readBack(ctx context.Context, originals []row) (failed []row, err error) {
@@ -43,6 +66,9 @@ func (c *compactor) readBack(ctx context.Context, originals []row) (failed []row
 	if err != nil && ctx.Err() != nil {
 		c.late = originals
 		return nil, err
+	}
+	if len(c.late) == 0 {
+		defer l.originals.Store(nil)
 	}
 	if err == nil {
 		c.damagedCopies += len(unverified)

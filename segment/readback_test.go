@@ -89,3 +89,22 @@ func TestCopiesAreReadBackBeforeAnyDamageIsKnown(t *testing.T) {
 		}
 	}
 }
+
+// The read-back of a copy on a bad block can take minutes.
+func TestReadersUseTheOriginalUntilItsCopyIsReadBack(t *testing.T) {
+	withWornDisk(t, 12, damageSegment, func(d *wornDisk) {
+		r := d.put(1, 1, 40_000)
+		d.openWith(d.fs)
+		group := []row{*d.rowOf(r)}
+		d.log.preferOriginals(group)
+		if _, err := d.log.compact.appendCopies(d.Context(), group); err != nil || d.rowOf(r).segment == group[0].segment {
+			d.Fatalf("it was not copied: %v", err)
+		}
+		d.worn.spoil(lasting, d.place(r)+10_000, d.place(r)+10_001)
+		d.want(r)
+		if failed, err := d.log.compact.readBack(d.Context(), group); len(failed) != 1 || d.log.originals.Load() != nil {
+			d.Errorf("%d copies have failed, or readers still prefer the originals: %v", len(failed), err)
+		}
+		d.want(r)
+	})
+}
