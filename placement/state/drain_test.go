@@ -123,9 +123,9 @@ func TestARebuildCountsAPositionThatIsFillingOnADrainedDisk(t *testing.T) {
 		c.s = New(c.cfg, m, c.now)
 		id := m.Disks[failed].ID
 		c.fail(int(id[0]-1), int(id[1]), true)
-		c.pass(20 * time.Second)
+		c.pass(compareMax + 20*time.Second)
 		if positionsOf(c.m(), topology.DiskNum(failed)) > 0 || positionsOf(c.m(), drained) == 0 {
-			t.Fatalf("disk %d: it keeps positions, or the drained one has none", failed)
+			t.Fatalf("disk %d keeps %d positions, and the drained one %d", failed, positionsOf(c.m(), topology.DiskNum(failed)), positionsOf(c.m(), drained))
 		}
 		if broken := layout.Check(c.m()); len(broken) > 0 {
 			t.Errorf("after the rebuild of disk %d: %v", failed, broken)
