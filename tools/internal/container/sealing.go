@@ -88,7 +88,10 @@ func (c *container) firstSealingWaits() bool {
 	return c.env.keyring != nil && !c.env.keyring.derived && len(c.respondingCopies()) < len(c.keyringCopyPaths()) &&
 		!slices.ContainsFunc(slices.Concat(c.keyringFiles(), c.privateKeyFiles()), func(path string) bool {
 			stored, _ := os.ReadFile(path) // a missing one is not sealed
-			return secrets.IsSealed(stored)
+			return secrets.IsSealed(stored) && slices.ContainsFunc(c.env.supplied.All, func(k secrets.Key) bool {
+				_, err := k.Open(stored) // one with a lost key says nothing about this one
+				return err == nil
+			})
 		})
 }
 
@@ -100,7 +103,7 @@ func (c *container) sealVolume(ctx context.Context) error {
 			"set the variables as at the last start, or restore the file from your copy (%w)", path, err)
 	} else if key := c.env.supplied.Current; !secrets.IsCurrent(before) && key != nil {
 		c.Say("Sealing the keyring and the private keys with %s. From now on, the container does not start without that key.", key.From)
-	} else if !secrets.IsCurrent(before) && c.firstSealingWaits() {
+	} else if !secrets.IsCurrent(before) && c.firstSealingWaits() && !c.isNamed(c.keyringFiles()...) {
 		c.Say("Warning: the keyring stays unencrypted until a start at which no drive hangs.")
 	} else if !secrets.IsCurrent(before) {
 		c.Say("Warning: no variable supplies a key, so the keyring is stored unencrypted.")

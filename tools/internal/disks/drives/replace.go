@@ -86,8 +86,12 @@ func (c *Claim) claimSuccessor(ctx context.Context, q Cluster, hosts []health.Ho
 		return drive.Label.Disk, errors.Join(giveDevice(path), c.configure(path))
 	}
 	healthy := worksWell(m, hosts, old)
+	state := "is healthy"
+	if reportOf(hosts, m.Disks[old].ID).State == "unknown" {
+		state = "has not reported its state"
+	}
 	if drive.Label.Disk == m.Disks[old].ID && healthy {
-		return ashlar.DiskID{}, rejected("%s is %s already, and is healthy", path, name)
+		return ashlar.DiskID{}, rejected("%s is %s already, and %s", path, name, state)
 	}
 	if drive.State == diskmgr.Ours && c.Erase == "" {
 		return ashlar.DiskID{}, rejected("%s is %s. To use it again once it is drained, add --accept-erasure %s", path, drive.Why, diskmgr.ConsentName(drive.Device))
@@ -111,10 +115,6 @@ func (c *Claim) claimSuccessor(ctx context.Context, q Cluster, hosts []health.Ho
 		return ashlar.DiskID{}, err
 	}
 	if healthy {
-		state := "is healthy"
-		if reportOf(hosts, m.Disks[old].ID).State == "unknown" {
-			state = "has not reported its state"
-		}
 		fmt.Fprintf(c.Out, "%s %s. It stays in service until its data is copied.\n", name, state)
 	}
 	asks, err := c.warnIfUnreadable(ctx, q, name)
