@@ -111,7 +111,7 @@ const (
 	settingShare      = 100
 )
 
-// newSettingBudget has room for a second client. Only the memory for requests bounds its queue.
+// newSettingBudget allows a second client. Only the memory for requests bounds its queue.
 func newSettingBudget() *fairshare.Budget {
 	return fairshare.New(2*settingShare, math.MaxInt32, patience)
 }

@@ -107,13 +107,13 @@ func (o *Object) ReplicationRule(c *replication.Config, remote int) *replication
 // describeReplication fills in Replication and ReplicationStatus.
 func describeReplication(b *catalog.Bucket, o *Object, m *row.Object) {
 	r := m.Replication
-	o.Replication = Replication{ID: VersionID(m.Version), Replica: r.GetReplica(), Stamps: Stamps{r.GetTagsNs(), r.GetRetentionNs(), r.GetHoldNs()}}
+	o.Replication = Replication{ID: VersionID(m.Version), Replica: r.GetReplica(), Stamps: Stamps{Tags: r.GetTagsNs(), Retention: r.GetRetentionNs(), Hold: r.GetHoldNs()}}
 	o.Replication.ByLifecycle, o.Replication.Bypassed = r.GetByLifecycle(), r.GetBypassedNs()
 	o.Replication.Author, o.Replication.Source = Author(replicastore.AuthorOf(m)), r.GetImportSource()
 	o.Replication.Conditional = r.GetConditional()
 	for _, d := range r.GetDeliveries() {
 		o.Replication.Deliveries = append(o.Replication.Deliveries, Delivery{
-			d.Remote, d.Version, rowconv.FromNS(d.SentNs), d.Digest, d.Failed, d.Generation, Stamps{d.TagsNs, d.RetentionNs, d.HoldNs},
+			d.Remote, d.Version, rowconv.FromNS(d.SentNs), d.Digest, d.Failed, d.Generation, Stamps{Tags: d.TagsNs, Retention: d.RetentionNs, Hold: d.HoldNs},
 		})
 	}
 	if r.GetReplica() {

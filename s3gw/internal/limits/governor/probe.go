@@ -58,7 +58,8 @@ func (p *probe) isDue(lateness float64, now time.Time) bool {
 // excuseFor counts a request, and returns the lateness that the heavy accounts are not blamed for.
 func (p *probe) excuseFor(lateness float64, now time.Time) float64 {
 	p.suspicion = max(p.suspicion-perRequest, 0)
-	if p.onTime++; lateness > 1 {
+	p.onTime++
+	if lateness > 1 {
 		p.onTime = 0
 	} else if p.onTime >= excuseEndsAfter {
 		p.excuse.value = 0

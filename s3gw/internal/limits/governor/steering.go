@@ -164,7 +164,8 @@ func (g *Governor) Observe(o Observation) {
 // evaluate counts a light client's request, and reports whether it shows that the heavy ones must slow down.
 func (s *steering) evaluate(lateness float64, now time.Time) bool {
 	isLate := lateness >= veryLate || lateness > 1 && s.onTime < chanceRun
-	if s.onTime++; lateness > 1 {
+	s.onTime++
+	if lateness > 1 {
 		s.onTime = 0
 	}
 	s.observed++
