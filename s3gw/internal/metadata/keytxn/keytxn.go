@@ -39,6 +39,7 @@ type Service struct {
 type shared struct {
 	Config
 	guess guess
+	lines lines
 }
 
 // Config is what transactions need of the gateway's background work.

@@ -186,7 +186,15 @@ func (s *Service) mutateFrom(ctx context.Context, b *catalog.Bucket, key string,
 		if err != nil {
 			return err
 		}
-		if n > 0 && metadb.Backoff.Sleep(ctx, n) != nil {
+		if n == 1 {
+			var leave func()
+			if leave, err = s.lines.join(ctx, string(cond.Key)); err == nil {
+				defer leave()
+			}
+		} else if n > 1 {
+			err = metadb.Backoff.Sleep(ctx, n)
+		}
+		if err != nil {
 			return ashlar.E("store: change", key, ashlar.Busy, storeerr.ErrContended)
 		}
 		if cur, err = s.ReadCurrent(ctx, pt, key); err != nil {

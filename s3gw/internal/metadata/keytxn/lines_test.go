@@ -1,0 +1,29 @@
+package keytxn
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestALineIsForOneKeyAndLeavesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var ls lines
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		first, _ := ls.join(ctx, "a")
+		other, err := ls.join(ctx, "b")
+		if err != nil {
+			t.Fatalf("another key: %v", err)
+		}
+		if _, err := ls.join(ctx, "a"); err == nil {
+			t.Error("two writers have the turn")
+		}
+		first()
+		other()
+		if len(ls.all) != 0 {
+			t.Errorf("%d lines are left", len(ls.all))
+		}
+	})
+}
