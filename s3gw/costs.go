@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -28,8 +29,8 @@ const (
 	handshakeWaits = 3
 	// textFactor is what a byte of XML or of a URL costs.
 	textFactor = 8
-	// transferStep is how many bytes of a body are charged together.
-	transferStep = 128 * ashlar.KiB
+	// transferStep is how many bytes of a body are charged together at first, and advanceMax how many in advance.
+	transferStep, advanceMax = 128 * ashlar.KiB, 4 * ashlar.MiB
 	// observedBytesMax bounds the requests whose latency counts. A longer one says little about the present.
 	observedBytesMax = 16 * ashlar.MiB
 )
@@ -47,7 +48,8 @@ type costs struct {
 	begun, alone bool
 	estimate     int64
 	turn         *fairshare.Hold // of a large setting
-	uncharged    atomic.Int64    // bytes
+	uncharged    atomic.Int64    // bytes; negative if they are paid in advance
+	advance      atomic.Int64    // what the next step pays in advance
 	waited       atomic.Int64    // for its pace or a rate of bytes
 }
 
@@ -124,11 +126,35 @@ func (c *call) awaitSettingTurn(doc []byte) (err error) {
 	return c.busyAsSlowDown(err)
 }
 
+// spendOnBytes takes steps that grow while their waits are short. In small ones, a client's uploads would advance
+// together, and then all write their stripes at once.
 func (c *call) spendOnBytes(n int) error {
 	if c.costs.uncharged.Add(int64(n)) < transferStep {
 		return nil
 	}
-	return c.spend(c.r.Context(), c.costs.uncharged.Swap(0))
+	advance, before := min(c.costs.advance.Load(), c.bytesLeft(n)), c.costs.waited.Load()
+	err := c.spend(c.r.Context(), c.costs.uncharged.Swap(-advance)+advance)
+	switch waited := time.Duration(c.costs.waited.Load() - before); {
+	case waited < patience/4:
+		c.costs.advance.Store(min(2*advance+transferStep, advanceMax))
+	case waited > patience/2:
+		c.costs.advance.Store(advance / 2)
+	}
+	return err
+}
+
+// bytesLeft returns how much of a body follows the n bytes that are being charged, or advanceMax if that is unknown.
+func (c *call) bytesLeft(n int) int64 {
+	if c.r.ContentLength > 0 {
+		return max(c.r.ContentLength-c.received.bytes.Load(), 0)
+	} else if c.r.Method != http.MethodGet {
+		return advanceMax
+	}
+	length, err := strconv.ParseInt(c.w.Header().Get("Content-Length"), 10, 64)
+	if err != nil {
+		return advanceMax
+	}
+	return max(length-c.bytesOut-int64(n), 0)
 }
 
 // eachCharged is each for the objects of a batch. They see the end of the call's context by themselves.
@@ -159,7 +185,7 @@ func (r governedReader) Read(p []byte) (int, error) {
 // observe tells the governor of a call that has ended.
 func (c *call) observe(took time.Duration) {
 	bytes := c.received.bytes.Load() + c.bytesOut
-	if excess := c.costs.estimate - textFactor*bytes; excess > 0 {
+	if excess := max(c.costs.estimate-textFactor*bytes, 0) + max(-c.costs.uncharged.Load(), 0); excess > 0 {
 		c.s.governor.Refund(c.owner(), excess)
 	}
 	missing := c.status == http.StatusNotFound && c.r.ContentLength == 0 // dropping a body takes the client's time

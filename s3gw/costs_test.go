@@ -29,10 +29,19 @@ type ledger struct {
 	observed []governor.Observation
 	// givesUpAt is the cost from which an expense exhausts its patience, if it is set.
 	givesUpAt int64
+	// prompt expenses claim no wait. largest is the highest cost of one.
+	prompt  bool
+	largest int64
 }
 
 func (l *ledger) Spend(ctx context.Context, c fairshare.Client, cost int64) (time.Duration, error) {
 	l.Refund(c, -cost)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.largest = max(l.largest, cost)
+	if l.prompt {
+		return 0, ctx.Err()
+	}
 	if l.givesUpAt > 0 && cost >= l.givesUpAt {
 		return time.Hour, fairshare.ErrBusy
 	}
@@ -112,6 +121,27 @@ func TestWorkCostsWhatItMoves(t *testing.T) {
 		}
 		if (len(observed) == 1) != c.observed || c.observed && (observed[0].Took > 0 || !observed[0].Alone) {
 			t.Errorf("%s %s was observed as %+v; want that (%t) alone and without its waits", c.method, c.target, observed, c.observed)
+		}
+	}
+}
+
+func TestStepsOfABodyGrowWhileTheirWaitsAreShort(t *testing.T) {
+	const size = 3 * advanceMax
+	g := start(t).withBucket(t, "bucket")
+	waitFor(t, func() bool { return g.server.inflight.Load() == 0 })
+	for _, prompt := range []bool{false, true} {
+		l := &ledger{prompt: prompt}
+		g.server.governor = l
+		var packets []io.Reader
+		for range size / transferStep {
+			packets = append(packets, strings.NewReader(strings.Repeat("x", transferStep)))
+		}
+		r := g.request(t, forms[0], testCall{method: "PUT", target: "/bucket/big", body: strings.Repeat("x", size)})
+		r.Body = io.NopCloser(io.MultiReader(packets...))
+		g.serve(r)
+		spent, _ := l.close(testAccount)
+		if (l.largest >= advanceMax) != prompt || spent < size-transferStep || spent > size+requestCost+transferStep {
+			t.Errorf("with short waits (%t), it cost %d, in steps of up to %d", prompt, spent, l.largest)
 		}
 	}
 }

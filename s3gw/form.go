@@ -1,7 +1,6 @@
 package s3gw
 
 import (
-	"cmp"
 	"errors"
 	"hash"
 	"io"
@@ -94,8 +93,11 @@ func (c *call) openForm() error {
 	if err := c.reserve(2 * (formFieldsBytesMax + formReadAhead)); err != nil {
 		return err
 	}
+	if err := c.spendToBegin(textFactor * c.lengthWithin(formFieldsBytesMax+formReadAhead)); err != nil {
+		return err
+	}
 	f, err := c.readForm()
-	if err = cmp.Or(err, c.spend(c.ctx, textFactor*c.received.bytes.Load())); err != nil {
+	if err != nil {
 		return err
 	}
 	if f.anonymous() {

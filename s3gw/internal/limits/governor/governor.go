@@ -31,6 +31,8 @@ const (
 	presumedPeak = 4
 	// An account can save up its rate for freeBurst, and under a limit for limitedBurst.
 	freeBurst, limitedBurst = 50 * time.Millisecond, 4 * time.Millisecond
+	// expressStep is what a light user may overdraw, so that one large step does not hold up the others.
+	expressStep = 512 * ashlar.KiB
 	// A client is forgotten, with its limit, when it has been idle for forgetAfter.
 	forgetAfter = time.Second
 )
@@ -72,6 +74,7 @@ type share struct {
 	// because every new user and address looks light.
 	express    float64
 	balancedAt time.Time
+	reassigned bool // it has passed an expense on to another client
 }
 
 type expense struct {
@@ -145,7 +148,7 @@ func (g *Governor) passes(c fairshare.Client, a, u *spender, cost float64, now t
 	g.refill(a, now)
 	switch {
 	case len(a.waiting) == 0 && a.maySpend(now):
-	case u.lightBeside(a.heaviest, now) && a.express >= 0:
+	case a.isLightUser(u, now) && a.express >= 0 && cost <= max(a.express, expressStep):
 		a.express -= cost
 	default:
 		return false
@@ -188,6 +191,7 @@ func (g *Governor) Reassign(from, to fairshare.Client, cost int64) {
 	defer g.mu.Unlock()
 	now := time.Now()
 	a, u := g.find(from, now)
+	a.reassigned = true
 	a.use(u, -float64(cost), now)
 	a, u = g.find(to, now)
 	a.use(u, float64(cost), now)
@@ -241,6 +245,11 @@ func (s *spender) heavier(other *spender, now time.Time) *spender {
 
 func (s *spender) lightBeside(other *spender, now time.Time) bool {
 	return other != nil && heavyFactor*s.used.get(now) < other.used.get(now)
+}
+
+// isLightUser includes a newcomer beside users whose use was reassigned, as that of handshakes is.
+func (a *spender) isLightUser(u *spender, now time.Time) bool {
+	return u.lightBeside(a.heaviest, now) || a.reassigned && len(u.queue) == 0 && u.used.get(now) < limitMin/2
 }
 
 func (a *spender) maySpend(now time.Time) bool { return a.balance >= 0 && !now.Before(a.stoppedUntil) }

@@ -224,7 +224,7 @@ func TestAStallInAProbeExcusesLittle(t *testing.T) {
 	simulate(t, func(_ *testing.T, w *world) {
 		stalled := false
 		w.delay = func() time.Duration {
-			if since := time.Since(w.probe.began); !stalled && w.probe.suspect != nil && since > probeDrain {
+			if since := time.Since(w.probe.began); !stalled && w.probe.suspects != nil && since > probeDrain {
 				stalled = true
 				return 5 * time.Second
 			}
@@ -299,6 +299,19 @@ func TestNewUsersDoNotEscape(t *testing.T) {
 			})
 		}
 	}, func(t *testing.T, w *world) { w.wantFast(t, quiet) })
+}
+
+func TestANewcomerPassesAStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := New(time.Second)
+		g.Observe(Observation{Client: quiet})
+		_, _ = g.Spend(t.Context(), noisy, step)
+		g.Reassign(noisy, quiet, step)
+		g.hold(g.accounts[noisy.Account], limitMin, probeLasts, time.Now())
+		if waited, _ := g.Spend(t.Context(), fairshare.Client{Account: noisy.Account, User: "new"}, step); waited > 0 {
+			t.Errorf("it waited %v", waited)
+		}
+	})
 }
 
 func TestARefundRestoresTheBalance(t *testing.T) {

@@ -25,9 +25,9 @@ const (
 )
 
 type probe struct {
-	began   time.Time
-	suspect *spender // nil between probes
-	rate    float64  // the suspect's
+	began time.Time
+	// suspects are the fastest of the stopped accounts, with their rates. It is nil between probes.
+	suspects map[*spender]float64
 	// before and during are the lateness that began the probe, and the worst in it.
 	before, during float64
 
@@ -39,7 +39,7 @@ type probe struct {
 
 // isRunning forgets a probe after which no light client has come.
 func (p *probe) isRunning(now time.Time) bool {
-	return p.suspect != nil && now.Sub(p.began) < sharedFor
+	return p.suspects != nil && now.Sub(p.began) < sharedFor
 }
 
 // isDue counts a late request at the floor.
@@ -67,9 +67,13 @@ func (p *probe) excuseFor(lateness float64, now time.Time) float64 {
 	return max(p.excuse.get(now), 1)
 }
 
-func (g *Governor) beginProbe(heavy []*spender, suspect *spender, lateness float64, now time.Time) {
-	g.probe = probe{began: now, suspect: suspect, rate: suspect.rate(now), before: lateness, excuse: g.probe.excuse, fruitless: g.probe.fruitless}
+func (g *Governor) beginProbe(heavy []*spender, fastest *spender, lateness float64, now time.Time) {
+	g.probe = probe{began: now, suspects: map[*spender]float64{}, before: lateness, excuse: g.probe.excuse, fruitless: g.probe.fruitless}
+	least := cutMost * fastest.rate(now)
 	for _, a := range heavy {
+		if rate := a.rate(now); rate >= least {
+			g.probe.suspects[a] = rate
+		}
 		g.hold(a, max(a.rate(now), a.floor()), probeLasts, now)
 	}
 }
@@ -83,8 +87,8 @@ func (g *Governor) followProbe(began time.Time, lateness float64, now time.Time)
 	if now.Sub(p.began) < probeLasts {
 		return
 	}
-	suspect := p.suspect
-	p.suspect = nil
+	suspects := p.suspects
+	p.suspects = nil
 	if p.during == 0 { // the light clients send too little to tell, or a backlog outlasts the probe
 		p.fruitless++
 		return
@@ -95,9 +99,12 @@ func (g *Governor) followProbe(began time.Time, lateness float64, now time.Time)
 	if p.during > 1 {
 		p.excuse.value = min(excuseFactor*p.during, most)
 	}
-	if p.before >= veryLate*max(p.during, 1) {
-		limit := max(cutMost*p.rate, limitMin)
-		suspect.peak = floorDivisor * limit
-		g.hold(suspect, limit, 0, now)
+	if p.before < veryLate*max(p.during, 1) {
+		return
+	}
+	for a, rate := range suspects {
+		limit := max(cutMost*rate, limitMin)
+		a.peak = floorDivisor * limit
+		g.hold(a, limit, 0, now)
 	}
 }
