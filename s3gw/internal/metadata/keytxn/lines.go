@@ -3,7 +3,11 @@ package keytxn
 import (
 	"context"
 	"sync"
+	"time"
 )
+
+// lineWaitMax also empties a line whose shard does not respond.
+const lineWaitMax = 10 * time.Second
 
 // lines lets the writers of one key go one at a time, once they keep losing against each other. Otherwise
 // hundreds would repeat their rounds for each one that succeeds.
@@ -17,15 +21,17 @@ type line struct {
 	writers int // under the lock of lines
 }
 
-// join waits for the caller's turn, which lasts until leave is called.
+// join waits for the caller's turn, which lasts until leave is called. Leave may be repeated, and is never nil.
 func (ls *lines) join(ctx context.Context, key string) (leave func(), err error) {
+	ctx, cancel := context.WithTimeout(ctx, lineWaitMax)
+	defer cancel()
 	l := ls.count(key, 1)
 	select {
 	case l.turn <- struct{}{}:
-		return func() { <-l.turn; ls.count(key, -1) }, nil
+		return sync.OnceFunc(func() { <-l.turn; ls.count(key, -1) }), nil
 	case <-ctx.Done():
 		ls.count(key, -1)
-		return nil, ctx.Err()
+		return func() {}, ctx.Err()
 	}
 }
 

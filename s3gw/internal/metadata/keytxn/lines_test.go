@@ -1,17 +1,14 @@
 package keytxn
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
-	"time"
 )
 
 func TestALineIsForOneKeyAndLeavesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var ls lines
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
+		ctx := t.Context()
 		first, _ := ls.join(ctx, "a")
 		other, err := ls.join(ctx, "b")
 		if err != nil {

@@ -137,6 +137,8 @@ func (s *Service) mutateFrom(ctx context.Context, b *catalog.Bucket, key string,
 	if err != nil {
 		return err
 	}
+	leave := func() {}
+	defer func() { leave() }()
 	for n := range metadb.AttemptsMax {
 		ch := &Change{s: s, Bucket: b, BucketName: b.Name, Partition: pt, Key: key, Current: cur, Versioning: state, Rules: life, At: s.DB.Now(), notification: b.Notification, owner: b.Owner, Repeated: n > 0}
 		cond := meta.Cond{Key: pt.Object(key), Kind: meta.CondAbsent}
@@ -186,13 +188,12 @@ func (s *Service) mutateFrom(ctx context.Context, b *catalog.Bucket, key string,
 		if err != nil {
 			return err
 		}
-		if n == 1 {
-			var leave func()
-			if leave, err = s.lines.join(ctx, string(cond.Key)); err == nil {
-				defer leave()
-			}
-		} else if n > 1 {
+		leave() // one that keeps losing against newcomers or other gateways must not hold up the line
+		if n > 1 {
 			err = metadb.Backoff.Sleep(ctx, n)
+		}
+		if n > 0 && err == nil {
+			leave, err = s.lines.join(ctx, string(cond.Key))
 		}
 		if err != nil {
 			return ashlar.E("store: change", key, ashlar.Busy, storeerr.ErrContended)
