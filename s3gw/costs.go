@@ -135,6 +135,8 @@ func (c *call) spendOnBytes(n int) error {
 	advance, before := min(c.costs.advance.Load(), c.bytesLeft(n)), c.costs.waited.Load()
 	err := c.spend(c.r.Context(), c.costs.uncharged.Swap(-advance)+advance)
 	switch waited := time.Duration(c.costs.waited.Load() - before); {
+	case err != nil: // it was not paid
+		c.costs.uncharged.Add(advance)
 	case waited < patience/4:
 		c.costs.advance.Store(min(2*advance+transferStep, advanceMax))
 	case waited > patience/2:
@@ -143,17 +145,14 @@ func (c *call) spendOnBytes(n int) error {
 	return err
 }
 
-// bytesLeft returns how much of a body follows the n bytes that are being charged, or advanceMax if that is unknown.
+// bytesLeft returns how much of a body follows the n bytes that are being charged, as far as that is known.
 func (c *call) bytesLeft(n int) int64 {
 	if c.r.ContentLength > 0 {
 		return max(c.r.ContentLength-c.received.bytes.Load(), 0)
 	} else if c.r.Method != http.MethodGet {
-		return advanceMax
+		return advanceMax // of a copy
 	}
-	length, err := strconv.ParseInt(c.w.Header().Get("Content-Length"), 10, 64)
-	if err != nil {
-		return advanceMax
-	}
+	length, _ := strconv.ParseInt(c.w.Header().Get("Content-Length"), 10, 64) // 0 without one
 	return max(length-c.bytesOut-int64(n), 0)
 }
 

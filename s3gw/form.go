@@ -93,10 +93,12 @@ func (c *call) openForm() error {
 	if err := c.reserve(2 * (formFieldsBytesMax + formReadAhead)); err != nil {
 		return err
 	}
-	if err := c.spendToBegin(textFactor * c.lengthWithin(formFieldsBytesMax+formReadAhead)); err != nil {
+	most := c.lengthWithin(formFieldsBytesMax + formReadAhead)
+	if err := c.spendToBegin(textFactor * most); err != nil {
 		return err
 	}
 	f, err := c.readForm()
+	c.s.governor.Refund(c.owner(), textFactor*max(most-c.received.bytes.Load(), 0))
 	if err != nil {
 		return err
 	}
