@@ -64,11 +64,16 @@ func (s *scene) hide() *segment.Log {
 }
 
 func TestAStripeIsRepairedFromAPieceThatAnOpeningHasSkipped(t *testing.T) {
+	repairFromHidden(t, topology.Level6)
+	repairFromHidden(t, topology.Level7)
+}
+
+func repairFromHidden(t *testing.T, level topology.Level) {
 	for _, code := range []ashlar.Code{{K: 1, M: 2}, {K: 4, M: 2}} {
 		for _, size := range []uint32{pieceBytes, 2 * format.CellBytes} {
 			clocktest.WithFakeClock(t, inScene(disks, func(t *testing.T, s *scene) {
-				t.Log(code, size)
-				s.Map().Level = topology.Level7
+				t.Log(level, code, size)
+				s.Map().Level = level
 				s.x.Code, s.x.Bytes, s.cfg.Refers = code, uint32(code.K)*size, rows(true, nil)
 				s.Store(s.x, []int{-1, -1, -1, 3, 4, 5}[:code.Pieces()]...)
 				log := s.hide()
